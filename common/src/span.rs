@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::sync::Arc;
 
+pub mod repeats;
+
 /// Attribute key of a resource that names its service.
 pub const SERVICE_NAME: &str = "service.name";
 
@@ -139,7 +141,7 @@ pub fn duration_nanos(start: u64, end: u64) -> u64 {
     end.wrapping_sub(start).cast_signed().max(0).cast_unsigned()
 }
 
-/// What makes two records the same span: used by deduplication, digests and repair.
+/// Records that agree in this are the same span; [`repeats`] has the whole rule.
 pub type SpanIdentity<'a> = (TraceId, SpanId, SpanKind, UnixNanos, &'a str);
 
 impl Span {
@@ -158,7 +160,7 @@ impl Span {
     }
 }
 
-/// The spans of one trace, ordered by start time, without duplicates.
+/// The spans of one trace, ordered by start time, each once.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Trace {
     pub trace_id: TraceId,
@@ -166,10 +168,15 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Orders spans by (start, span id) and drops repeated ones.
+    /// Orders spans by (start, span id), and joins the records of one span.
     pub fn new(trace_id: TraceId, mut spans: Vec<Span>) -> Self {
-        spans.sort_by(|a, b| (a.start, a.span_id, a.kind, &a.name).cmp(&(b.start, b.span_id, b.kind, &b.name)));
-        spans.dedup_by(|a, b| a.identity() == b.identity());
+        let order =
+            |a: &Span, b: &Span| (a.start, a.span_id, a.kind, &a.name).cmp(&(b.start, b.span_id, b.kind, &b.name));
+        spans.sort_by(order);
+        if repeats::may_repeat(&spans) {
+            spans = repeats::each_once(spans);
+            spans.sort_by(order);
+        }
         Self { trace_id, spans }
     }
 

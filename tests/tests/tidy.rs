@@ -56,7 +56,7 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < log < memory < control < inner < damage|trace_index|write < upkeep < recovery < hints < engine",
+        "setup < policy < disk < log < memory < control < inner < damage|trace_index < repeats < write < upkeep < recovery < hints < engine",
     ),
     // What front APIs share stands below them.
     (

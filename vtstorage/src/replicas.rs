@@ -20,6 +20,14 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// As [`common::cluster::StorageNode::write`], but never for the epoch.
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError>;
 
+    /// Stores spans that another node has exported, as they are. No client sends what has the write's request ids.
+    ///
+    /// # Errors
+    /// As [`Self::write`].
+    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        self.write(write, slots, &Placement::default()).await
+    }
+
     /// Answers about what is in the extent. The end says whether the store could read all of it.
     ///
     /// # Errors
@@ -65,6 +73,10 @@ impl ReplicaStore for Engine {
 
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
         self.write_replica(write, slots, placement).await
+    }
+
+    async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        Self::write_copy(self, write, slots).await
     }
 
     fn query(&self, plan: Plan, extent: Extent, context: QueryContext) -> Result<NodeAnswers, QueryError> {

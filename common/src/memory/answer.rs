@@ -12,8 +12,7 @@ use crate::span::{Span, SpanKind, Trace};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// Answers `plan` over all spans of its tenant. Of spans that are the same ([`Span::identity`]) the first counts, but
-/// rows and aggregates see them all.
+/// Answers `plan` over all spans of its tenant, as a store has them: each once ([`crate::span::repeats`]).
 ///
 /// A catalogue knows no time range and no filter; spans whose resource names no service are those of the empty name.
 pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Answer, QueryError> {
@@ -80,7 +79,7 @@ fn traces_by_id(ids: &[TraceId], spans: &[Span]) -> Answer {
     }
 }
 
-/// The spans that match the plan, repeated ones included.
+/// The spans that match the plan.
 fn matching<'s>(plan: &Plan, spans: &'s [Span]) -> Result<Vec<&'s Span>, QueryError> {
     let filter = plan.filter.compile()?;
     Ok(spans.iter().filter(|span| matches_plan(plan, &filter, span)).collect())

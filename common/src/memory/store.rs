@@ -1,11 +1,12 @@
-//! The store: spans of each tenant in the order in which they came.
+//! The store: spans of each tenant in the order in which they came, each once.
 
 use super::answer::answer;
 use crate::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink, SpanSource, WriteError};
-use crate::ids::{RequestId, TenantId};
+use crate::ids::{RequestId, SpanId, TenantId, TraceId};
 use crate::otlp::decode;
 use crate::query::Plan;
 use crate::span::Span;
+use crate::span::repeats::each_once;
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt};
 use parking_lot::RwLock;
@@ -20,7 +21,18 @@ pub struct MemoryStore {
 #[derive(Debug, Default)]
 struct Tenant {
     requests: HashSet<RequestId>,
+    ids: HashSet<(TraceId, SpanId)>,
     spans: Vec<Span>,
+}
+
+impl Tenant {
+    fn add(&mut self, spans: Vec<Span>) {
+        self.ids.extend(spans.iter().map(|span| (span.trace_id, span.span_id)));
+        self.spans.extend(spans);
+        if self.ids.len() < self.spans.len() {
+            self.spans = each_once(std::mem::take(&mut self.spans));
+        }
+    }
 }
 
 impl MemoryStore {
@@ -36,7 +48,7 @@ impl SpanSink for MemoryStore {
         let mut tenants = self.tenants.write();
         let tenant = tenants.entry(batch.tenant).or_default();
         if tenant.requests.insert(batch.request_id) {
-            tenant.spans.extend(spans);
+            tenant.add(spans);
         }
         Ok(())
     }

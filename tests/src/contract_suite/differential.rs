@@ -1,12 +1,16 @@
-//! A store against the reference implementation: random requests, random plans, equal answers.
+//! A store against the reference implementation: random requests with repeated and parted spans, random plans, equal answers.
 
 use super::bench::{Bench, Mode, TENANT, assert_same_spans};
+use super::mixture::{Mixture, UNROUTED};
 use super::random::{World, random_plan};
 use super::store::Store;
 use common::memory::MemoryStore;
-use common::query::{Answer, FoundTrace, Groups, Plan, Shape};
-use common::span::Span;
-use std::collections::BTreeSet;
+use common::query::{
+    AggregateQuery, Answer, Column, Filter, FoundTrace, Function, FunctionKind, GroupKey, Operation, Plan, Shape,
+    SpanField,
+};
+use common::span::repeats::NO_START;
+use common::time::TimeRange;
 use std::sync::Arc;
 
 /// Requests per store.
@@ -36,29 +40,45 @@ where
 async fn one_round(bench: Bench, mut world: World) {
     let memory = Arc::new(MemoryStore::new());
     let reference = Bench::new(Store::new(memory.clone(), memory), Mode::Head);
-    let mut earlier: Vec<Span> = Vec::new();
-    // A span that comes again in another request may count twice until it is merged.
-    let repeats = world.random.chance(30);
+    let mut mixture = Mixture::new(world.random.bits());
     for _ in 0..REQUESTS {
         let count = 1 + world.random.below(60);
-        let mut spans = world.spans(count);
-        if repeats && !earlier.is_empty() {
-            spans.push(world.random.pick(&earlier).clone());
-        }
+        let spans = mixture.request(world.spans(count));
         bench.write_as(TENANT, &spans).await;
         reference.write_as(TENANT, &spans).await;
-        earlier.extend(spans);
-        for _ in 0..PLANS {
-            let plan = random_plan(&mut world.random);
+        let plans: Vec<Plan> = (0..PLANS).map(|_| random_plan(&mut world.random)).collect();
+        for plan in plans.into_iter().chain(counts()) {
             let expected = reference.ask(plan.clone()).await;
             let got = bench.ask(plan.clone()).await;
-            assert_same_answer(got, expected, &plan, repeats);
+            assert_same_answer(got, expected, &plan);
         }
     }
 }
 
+/// Counts of all spans, which stores find in shorter ways than others.
+fn counts() -> [Plan; 2] {
+    let count = Function {
+        kind: FunctionKind::Count,
+        columns: Vec::new(),
+        condition: None,
+    };
+    let name = GroupKey {
+        column: Column::Field(SpanField::Name),
+        bucket: None,
+    };
+    [Vec::new(), vec![name]].map(|by| Plan {
+        tenant: TENANT,
+        range: TimeRange::ALL,
+        filter: Filter::All,
+        shape: Shape::Aggregate(AggregateQuery {
+            by,
+            functions: vec![count.clone()],
+        }),
+    })
+}
+
 /// Equality of answers but for what it took to find them.
-fn assert_same_answer(got: Answer, expected: Answer, plan: &Plan, repeats: bool) {
+fn assert_same_answer(got: Answer, expected: Answer, plan: &Plan) {
     match (got, expected) {
         (Answer::Traces { found: got, .. }, Answer::Traces { found: expected, .. }) => {
             let heads = |found: &[FoundTrace]| -> Vec<_> {
@@ -72,32 +92,28 @@ fn assert_same_answer(got: Answer, expected: Answer, plan: &Plan, repeats: bool)
                 assert_same_spans(&got.trace.spans, &expected.trace.spans);
             }
         }
-        (Answer::Calls { edges: got, .. }, Answer::Calls { edges: expected, .. }) if repeats => {
-            assert!(got.keys().eq(expected.keys()), "{got:?} is not {expected:?}: {plan:#?}");
-            assert!(
-                got.values()
-                    .zip(expected.values())
-                    .all(|(got, expected)| got >= expected),
-                "{got:?} is less than {expected:?}: {plan:#?}"
-            );
-        }
         (Answer::Calls { edges: got, .. }, Answer::Calls { edges: expected, .. }) => {
             assert_eq!(got, expected, "{plan:#?}");
         }
-        // Repeated spans count as often as they are stored.
         (Answer::Columns { spans: got, .. }, Answer::Columns { spans: expected, .. }) => {
-            assert!(got.keys().eq(expected.keys()), "{got:?} is not {expected:?}: {plan:#?}");
+            assert_eq!(got, expected, "{plan:#?}");
         }
         (Answer::Groups { groups: got, .. }, Answer::Groups { groups: expected, .. }) => {
-            if let Shape::Differences(_) = plan.shape {
-                let keys = |groups: &Groups| -> BTreeSet<String> {
-                    let key = |group| groups.key(group).map(|value| format!("{value:?} ")).collect();
-                    (0..groups.len()).map(key).collect()
-                };
-                assert_eq!(keys(&got), keys(&expected), "{plan:#?}");
-            } else {
-                assert_eq!(got, expected, "{plan:#?}");
+            assert_eq!(got, expected, "{plan:#?}");
+        }
+        // A catalogue also knows what only a superseded record had.
+        (Answer::Operations(got), Answer::Operations(expected)) => {
+            let is_of_a_part = |of: &Operation| of.name.is_empty() || &*of.name == UNROUTED;
+            assert!(
+                got.is_superset(&expected) && got.difference(&expected).all(is_of_a_part),
+                "{got:?}: {plan:#?}"
+            );
+        }
+        (Answer::AttributeNames(mut got), Answer::AttributeNames(mut expected)) => {
+            for names in [&mut got, &mut expected] {
+                names.retain(|(_, name)| &**name != NO_START);
             }
+            assert_eq!(got, expected, "{plan:#?}");
         }
         (got, expected) => assert_eq!(got, expected, "{plan:#?}"),
     }

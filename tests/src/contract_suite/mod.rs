@@ -15,6 +15,7 @@ mod concurrency;
 mod dedup;
 mod differential;
 mod limits;
+mod mixture;
 mod random;
 mod ranking;
 mod round_trip;
@@ -27,6 +28,7 @@ mod tenants;
 
 pub use bench::{Bench, Mode, assert_same_spans, encode};
 pub use differential::differential;
+pub use mixture::Mixture;
 pub use random::{Random, World, random_plan};
 pub use store::Store;
 
@@ -73,6 +75,7 @@ const CASES: &[Case] = &cases![
     tenants::see_only_their_own,
     dedup::a_repeated_request_counts_once,
     dedup::a_repeated_span_counts_once,
+    dedup::a_span_that_came_at_its_start_is_the_finished_one,
     dedup::spans_that_share_an_id_are_kept,
     spread::a_trace_over_batches_and_days,
     spread::many_batches_of_many_traces,

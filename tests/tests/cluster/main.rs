@@ -20,6 +20,7 @@ mod lost_disk;
 mod lost_for_good;
 mod lost_majority;
 mod removed_while_cut_off;
+mod repeated_spans;
 mod replication_factor;
 mod rolling_restart;
 mod set_back;

@@ -5,7 +5,7 @@ use crate::otlp::validate::Reason;
 use crate::translate::{RequestBuilder, Tag, TagValue, last_of_each_key, write_attributes};
 use common::ids::{SpanId, TraceId};
 use common::otlp::write::MessageWriter;
-use common::span::{SpanKind, StatusCode};
+use common::span::{SpanKind, StatusCode, repeats};
 use common::time::UnixNanos;
 
 /// A span with what its reader found.
@@ -37,7 +37,7 @@ const TOO_LONG: &str = "a span has more tags or annotations than --insert.maxAtt
 const USUAL_RESOURCE: usize = 64;
 
 const NO_START: Tag<'static> = Tag {
-    key: b"otel.zipkin.absentField.startTime",
+    key: repeats::NO_START.as_bytes(),
     value: TagValue::Bool(true),
 };
 

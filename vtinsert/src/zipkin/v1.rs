@@ -5,6 +5,7 @@ use super::shared::SharedIds;
 use super::span::Draft;
 use crate::translate::{RequestBuilder, Tag, TagValue};
 use common::ids::{SpanId, TraceId};
+use common::span::repeats::FINISH;
 use common::span::{SpanKind, StatusCode};
 use std::iter;
 
@@ -62,6 +63,8 @@ impl<'a> Span<'a> {
         self.draft.status = status(&mut self.draft);
         let events = self.annotations.iter().filter(|of| kind(of.value).is_none());
         self.draft.annotations = events.map(|of| (of.time, of.value)).collect();
+        let finish = self.lone_end().map(|time| (time, FINISH.as_bytes()));
+        self.draft.annotations.extend(finish);
         self.draft.add_to(request);
     }
 
@@ -73,8 +76,18 @@ impl<'a> Span<'a> {
         is_shared.then_some((self.draft.trace_id, self.draft.id))
     }
 
+    /// When it ended, if it is the second part of a span, which does not say when that began.
+    fn lone_end(&self) -> Option<u64> {
+        let find = |names: [&[u8]; 2]| self.annotations.iter().find(|of| names.contains(&of.value));
+        let has_begun = find([b"cs", b"sr"]).is_some() || self.draft.start.unwrap_or_default() > 0;
+        Some(find([b"cr", b"ss"]).filter(|_| !has_begun)?.time)
+    }
+
     /// Old clients say neither start nor duration.
     fn set_times(&mut self) {
+        if self.lone_end().is_some() {
+            return;
+        }
         let times = || self.annotations.iter().map(|of| of.time).filter(|time| *time > 0);
         let (first, last) = (times().min().unwrap_or_default(), times().max().unwrap_or_default());
         if self.draft.start.unwrap_or_default() == 0 && first > 0 {

@@ -25,10 +25,11 @@ pub(super) const ROOT: i64 = -1;
 /// The parent of a span that names one which is not stored.
 pub(super) const MISSING: i64 = -2;
 
-/// Orders spans by their start, and drops repeated ones.
+/// Orders spans by their start. Of records of one span, which a cluster may have under two epochs, the one that ended last stays.
 pub(super) fn order(spans: &mut Vec<TimelineSpan>) {
-    spans.sort_unstable();
-    spans.dedup_by(|a, b| (a.start, a.id, a.kind, a.name) == (b.start, b.id, b.kind, b.name));
+    let identity = |span: &TimelineSpan| (span.start, span.id, span.kind, span.name);
+    spans.sort_unstable_by(|a, b| (identity(a), b.duration, a).cmp(&(identity(b), a.duration, b)));
+    spans.dedup_by_key(|span| identity(span));
 }
 
 /// For each span the place of its parent, or [`ROOT`] or [`MISSING`]. Nobody who follows them goes round in circles: of spans

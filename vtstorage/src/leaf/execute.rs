@@ -132,8 +132,7 @@ fn send_traces(
     reach: Reach,
 ) -> Result<(), StorageError> {
     for ranked in ranked.chunks(TRACES_AT_ONCE) {
-        if query.is_restricted() {
-            traces::send_encoded(query, ranked, reach, parts)?;
+        if query.is_restricted() && traces::send_encoded(query, ranked, reach, parts)? {
             continue;
         }
         let ids: Vec<TraceId> = ranked.iter().map(|(_, id)| *id).collect();

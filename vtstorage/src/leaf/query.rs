@@ -239,10 +239,9 @@ impl Query {
         blocks.filter(is_near).cloned().collect()
     }
 
-    /// The rows of a head batch, restricted to those in the extent.
+    /// The rows of a head batch, restricted to those in the extent that are not superseded.
     pub(super) fn head_rows<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
-        give_way()?;
-        let mut rows = BatchRows::with_start_range(&head.batch, (head.min_start, head.max_start));
+        let mut rows = self.whole_head(head)?;
         if let Some(extent) = &self.extent {
             match extent.of_batch(&head.batch) {
                 KeptRows::All => {}
@@ -253,7 +252,18 @@ impl Query {
         Ok(rows)
     }
 
-    /// Calls `read` with the rows of a block, restricted to those in the extent; gives nothing where none is.
+    /// As [`Self::head_rows`], whatever the extent: for spans that are looked up by their trace.
+    pub(super) fn whole_head<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
+        give_way()?;
+        let mut rows = BatchRows::with_start_range(&head.batch, (head.min_start, head.max_start));
+        if let Some(current) = self.view.current_rows_of_head(head) {
+            rows.restrict(current);
+        }
+        Ok(rows)
+    }
+
+    /// Calls `read` with the rows of a block, restricted to those in the extent that are not superseded; gives nothing where none is in
+    /// the extent. Superseded rows are single rows of a trace, and may be the parents of others: their span lies in another source.
     pub(super) fn read_block<T: Default>(
         &self,
         block: &StoredBlock,
@@ -294,8 +304,11 @@ impl Query {
         read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         give_way()?;
-        let outcome = block.open().and_then(|block| {
-            let mut rows = block.rows(caching);
+        let outcome = block.open().and_then(|open| {
+            let mut rows = open.rows(caching);
+            if let Some(current) = self.view.current_rows_of_block(block) {
+                rows.restrict(current);
+            }
             let outcome = part(|| read(&mut rows));
             self.counters.bytes_read.fetch_add(rows.bytes_read(), Ordering::Relaxed);
             outcome
@@ -333,17 +346,23 @@ impl Query {
     /// The number of spans of the plan's tenant in a block that are in the extent; `None` where the block cannot be read.
     pub(super) fn count_of(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
         self.read_whole_block(block, |rows| {
-            Ok(Some(match self.rows_in_extent(block, rows)? {
-                KeptRows::All => rows.tenant_rows(self.tenant()).len() as u64,
-                KeptRows::Some(kept) => kept.count().into(),
-                KeptRows::Nothing => 0,
-            }))
+            let all = rows.tenant_rows(self.tenant());
+            let mut kept = match self.rows_in_extent(block, rows)? {
+                KeptRows::All if rows.within().is_none() => return Ok(Some(all.len() as u64)),
+                KeptRows::All => RowSet::of_range(rows.rows(), all),
+                KeptRows::Some(kept) => kept,
+                KeptRows::Nothing => return Ok(Some(0)),
+            };
+            rows.keep_within(&mut kept);
+            Ok(Some(kept.count().into()))
         })
     }
 
     /// The numbers of these spans by the minute of the day in which they start; `None` where only reading the spans tells.
     pub(super) fn minutes_of(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
         self.read_whole_block(block, |rows| match &self.extent {
+            // The header counts superseded rows, too.
+            _ if rows.within().is_some() => Ok(None),
             Some(extent) => extent.minutes_of_block(block.epoch(), self.tenant(), rows),
             None => Ok(rows.minutes_of_tenant(self.tenant()).map(<[_]>::to_vec)),
         })

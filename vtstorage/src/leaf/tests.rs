@@ -167,13 +167,9 @@ pub(super) fn ranges() -> impl Strategy<Value = TimeRange> {
     prop_oneof![Just(TimeRange::ALL), within]
 }
 
-/// Spans no two of which are the same span: which of two different ones counts is up to the store.
-pub(super) fn distinct(mut spans: Vec<Span>) -> Vec<Span> {
-    let mut seen = std::collections::HashSet::new();
-    spans.retain(|span| {
-        let (trace, id, kind, start, name) = span.identity();
-        seen.insert((trace, id, kind, start, name.to_string()))
-    });
+/// Spans no two of which are the same span, as a store has them.
+pub(super) fn distinct(spans: Vec<Span>) -> Vec<Span> {
+    let mut spans = common::span::repeats::each_once(spans);
     // Repeats of a key are kept behind the other attributes.
     for span in &mut spans {
         let lists = [&mut span.attributes].into_iter();

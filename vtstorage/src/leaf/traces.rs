@@ -58,13 +58,14 @@ pub(super) fn fetch(query: &Arc<Query>, ids: &[TraceId], reach: Reach) -> Result
     Ok((join(ids, parts), bytes + more))
 }
 
-/// Sends the same traces with their ranks as parts of an answer to another node, at least one.
+/// Sends the same traces with their ranks as parts of an answer to another node, at least one. Sends nothing, and says false, where a
+/// span may have several records: only owned spans can be joined.
 pub(super) fn send_encoded(
     query: &Arc<Query>,
     ranked: &[(u64, TraceId)],
     reach: Reach,
     parts: &Arc<Parts>,
-) -> Result<(), StorageError> {
+) -> Result<bool, StorageError> {
     let ids: Vec<TraceId> = ranked.iter().map(|(_, id)| *id).collect();
     let blocks = blocks_of(query, &ids, reach)?;
     let make = |batch, ranges| Ok(Some((Arc::new(batch), ranges)));
@@ -83,7 +84,10 @@ pub(super) fn send_encoded(
         }
         batches.push(batch);
     }
-    let sent = write(query, Sending::new(ranked, batches, rows), parts.clone());
+    let sent = match Sending::new(ranked, batches, rows) {
+        Some(sending) => write(query, sending, parts.clone()).map(|()| true),
+        None => Ok(false),
+    };
     query.context.release(bytes);
     sent
 }
@@ -134,6 +138,11 @@ fn rows_of_heads<'q>(query: &'q Query, ids: &[TraceId], reach: Reach) -> Result<
         give_way()?;
         let batch = &head.batch;
         let mut rows = rows_of(batch, &wanted);
+        if !rows.is_empty()
+            && let Some(current) = query.view.current_rows_of_head(head)
+        {
+            rows.retain(|(_, row)| current.contains(*row as u32));
+        }
         if reach == Reach::Extent {
             let hash = |row: usize| batch.rows.get(row).map_or(0, |row| row.hash);
             rows.retain(|(_, row)| query.is_in_extent(batch.epoch, hash(*row)));
@@ -230,10 +239,12 @@ impl<T: Default> Reading<T> {
         let (made, bytes) = query.read_whole_block(block, |rows| {
             let mut ranges: Vec<Run> = Vec::with_capacity(wanted.len());
             for (place, id) in wanted {
-                let found = rows.trace_rows(query.tenant(), *id)?;
-                if let (Some(first), Some(last)) = (found.first(), found.last()) {
-                    ranges.push((*first..last + 1, *place));
+                let mut found = rows.trace_rows(query.tenant(), *id)?;
+                if let Some(current) = rows.within() {
+                    found.retain(|row| current.contains(*row));
                 }
+                let runs = found.chunk_by(|row, next| row + 1 == *next);
+                ranges.extend(runs.filter_map(|run| Some((*run.first()?..run.last()? + 1, *place))));
             }
             if ranges.is_empty() {
                 return Ok((T::default(), 0));

@@ -5,8 +5,8 @@ use super::node::Node;
 use crate::cluster::ProposeError;
 use crate::engine::error::StorageError;
 use common::cluster::{
-    Command, Event, Extent, ExtentRange, Move, Placement, Pull, PullPart, Pulled, ReplicaWrite, Slot, SlotDigest,
-    SlotSet, Transfer,
+    Command, Event, Extent, ExtentRange, Move, Pull, PullPart, Pulled, ReplicaWrite, Slot, SlotDigest, SlotSet,
+    Transfer,
 };
 use common::contract::WriteError;
 use common::ids::RequestId;
@@ -138,10 +138,8 @@ impl Node {
 
     /// Stores a message; where the node is busy, its clients go first.
     async fn store(&self, write: ReplicaWrite, slots: u16) -> Result<(), Failed> {
-        // No client sends what has its ids.
-        let placement = Placement::default();
         loop {
-            match self.replicas.write(write.clone(), slots, &placement).await {
+            match self.replicas.write_copy(write.clone(), slots).await {
                 Err(WriteError::Overloaded { retry_after, .. }) => sleep(retry_after).await,
                 outcome => return outcome.map_err(Failed::Store),
             }

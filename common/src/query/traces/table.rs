@@ -3,6 +3,7 @@
 use crate::ids::SpanId;
 use crate::span::Span;
 use crate::value::AttrValue;
+use std::cmp::Reverse;
 
 /// A span's place in its trace, and what tells it apart from others.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
@@ -113,8 +114,9 @@ impl SpanTable {
     pub fn each_trace<E>(&self, mut judge: impl FnMut(u32, TraceSpans<'_>) -> Result<(), E>) -> Result<(), E> {
         let identity = |number: u32| self.node(number).identity();
         let mut order: Vec<u32> = (0..self.len()).collect();
-        // Spans of a block come in order: then this only looks.
-        order.sort_by_key(|number| identity(*number));
+        // Spans of a block come in order: then this only looks. Records of one span that were stored under two epochs are both here,
+        // and the one that ended last counts.
+        order.sort_by_key(|number| (identity(*number), Reverse(self.node(*number).duration)));
         order.dedup_by_key(|number| identity(*number));
         for numbers in order.chunk_by(|a, b| self.node(*a).trace == self.node(*b).trace) {
             let trace = numbers.first().map_or(0, |first| self.node(*first).trace);

@@ -29,6 +29,7 @@ pub use spans::{SpanReader, read_resource, read_scope, text_value};
 
 use bytes::Bytes;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
+use common::span::repeats::NO_START;
 
 /// What a cell of a row holds: an attribute, or an intrinsic field that most rows lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -178,6 +179,13 @@ impl SpanBatch {
             .cells
             .get(start as usize..end as usize)
             .unwrap_or_default()
+    }
+
+    /// The column in which spans have a cell that came without a start; `None` where none did.
+    pub fn no_start_column(&self) -> Option<u16> {
+        let is_it =
+            |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.bytes(*key) == NO_START.as_bytes());
+        self.spans.columns.iter().position(is_it).map(|column| column as u16)
     }
 
     /// About how much memory the batch holds.

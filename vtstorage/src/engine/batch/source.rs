@@ -40,8 +40,11 @@ impl<'a> BatchRows<'a> {
         }
     }
 
-    /// From now on the request is about these rows only.
-    pub fn restrict(&mut self, within: RowSet) {
+    /// From now on the request is about no other rows than these.
+    pub fn restrict(&mut self, mut within: RowSet) {
+        if let Some(before) = &self.within {
+            within.intersect(before);
+        }
         self.within = Some(within);
     }
 

@@ -24,7 +24,7 @@ pub use pages::cache::PageCache;
 pub use read::{BlockRows, Parents};
 pub use slot_rows::KeptRows;
 pub use stored::{BlockSummary, StoredBlock};
-pub use write::encode;
+pub use write::{encode, encode_without};
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
@@ -113,6 +113,17 @@ pub struct EncodedBlock {
     /// Each trace in it: tenant and trace hash, ascending
     pub traces: Vec<(TenantId, u64)>,
     pub catalogue: Vec<CatalogueEntry>,
+    /// What its rows were made of, in their order
+    pub sources: Vec<SourceRow>,
+}
+
+/// A row of one of the batches that were encoded.
+#[derive(Clone, Copy, Debug)]
+pub struct SourceRow {
+    pub batch: u32,
+    pub row: u32,
+    /// Which row of the block it is, or is a record of
+    pub becomes: u32,
 }
 
 /// How blocks are cut and encoded.

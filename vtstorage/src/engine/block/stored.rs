@@ -4,6 +4,7 @@
 use crate::engine::block::pages::cache::{Cached, PageKey};
 use crate::engine::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::engine::error::StorageError;
+use crate::engine::rows::SupersededRows;
 use common::ids::{Epoch, TenantId};
 use common::query::Groups;
 use std::fmt;
@@ -45,6 +46,7 @@ pub struct StoredBlock {
     pub id: BlockId,
     pub day: u32,
     pub summary: BlockSummary,
+    pub superseded: Arc<SupersededRows>,
     chunks: Arc<dyn ChunkSource>,
     /// Set where the stored header is about to go, or never was
     held: OnceLock<Arc<BlockHeader>>,
@@ -66,6 +68,7 @@ impl StoredBlock {
             id,
             day,
             summary: BlockSummary::of(header),
+            superseded: Arc::default(),
             chunks,
             held: OnceLock::new(),
         }

@@ -4,11 +4,14 @@ use super::read::values;
 use super::*;
 use crate::engine::batch::{DecodeLimits, SpanReader};
 use crate::engine::rows::{RowSet, RowSource};
+use crate::engine::store::testing::{in_order, parts_and_whole};
 use crate::engine::testing::{fixed_request, request, stored};
 use crate::golden;
 use common::ids::TraceId;
+use common::otlp::encode::protobuf;
 use common::query::{Column, EventField, LinkField, SpanField};
 use common::span::Span;
+use common::span::repeats::each_once;
 use common::value::{AttrValue, Attribute};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use proptest::prelude::*;
@@ -48,12 +51,12 @@ fn comparable(mut span: Span) -> String {
     format!("{span:?}")
 }
 
-/// Each identity once: of repeated spans any may be kept.
-fn by_identity(spans: impl IntoIterator<Item = (TenantId, Span)>) -> BTreeMap<String, Vec<String>> {
-    let mut out: BTreeMap<String, Vec<String>> = BTreeMap::new();
+/// The records of each identity.
+fn by_identity(spans: impl IntoIterator<Item = (TenantId, Span)>) -> BTreeMap<String, Vec<Span>> {
+    let mut out: BTreeMap<String, Vec<Span>> = BTreeMap::new();
     for (tenant, span) in spans {
         let identity = format!("{tenant} {:?}", span.identity());
-        out.entry(identity).or_default().push(comparable(span));
+        out.entry(identity).or_default().push(span);
     }
     out
 }
@@ -65,6 +68,25 @@ fn encoded(requests: &[ExportTraceServiceRequest], options: BlockOptions) -> Vec
         .into_iter()
         .map(stored)
         .collect()
+}
+
+#[test]
+fn parts_that_meet_in_a_block_are_joined() {
+    let [first, second, whole] = parts_and_whole(1);
+    let others = [0, 2].map(|number| parts_and_whole(number)[2].clone());
+    let batch = |spans: &[Span]| {
+        let limits = DecodeLimits { max_columns: 5 };
+        Arc::new(SpanBatch::decode(TenantId(3), Epoch(0), protobuf(spans), limits).unwrap())
+    };
+    let batches = [batch(&[first]), batch(&others), batch(&[second])];
+    let block = encode(&batches, &BlockOptions::default()).unwrap().remove(0);
+    let mut sources: Vec<_> = block.sources.iter().map(|of| (of.becomes, of.batch, of.row)).collect();
+    sources.sort_unstable();
+    assert_eq!(sources, [(0, 1, 0), (1, 0, 0), (1, 2, 0), (2, 1, 1)]);
+    let read = stored(block).to_batches().unwrap().remove(0);
+    assert_eq!(read.tenant, TenantId(3));
+    let [before, after] = others;
+    assert_eq!(in_order(spans_of(&read)), [before, whole, after]);
 }
 
 #[test]
@@ -122,9 +144,9 @@ proptest! {
                 for span in spans_of(&batch) {
                     prop_assert_eq!(span.start.day(), block.day);
                     let identity = format!("{} {:?}", batch.tenant, span.identity());
-                    let candidates = sent.get(&identity).expect("a span that was sent");
-                    let span = comparable(span);
-                    prop_assert!(candidates.contains(&span), "{} not in {:#?}", span, candidates);
+                    let records = sent.get(&identity).expect("a span that was sent");
+                    let joined = each_once(records.clone()).into_iter().map(comparable);
+                    prop_assert_eq!(vec![comparable(span)], joined.collect::<Vec<_>>());
                     seen += 1;
                 }
             }

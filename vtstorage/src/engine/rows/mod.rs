@@ -2,9 +2,11 @@
 //! once.
 
 mod row_set;
+mod superseded;
 mod texts;
 
 pub use row_set::{RankedRows, RowSet};
+pub use superseded::{Revision, SupersededRows};
 pub use texts::Texts;
 
 use crate::engine::error::StorageError;
@@ -117,9 +119,16 @@ impl LoadedRows {
 pub trait RowSource {
     fn rows(&self) -> u32;
 
-    /// The rows that the request is about, unless these are all.
+    /// The rows that the request is about, unless these are all: others are superseded, or of slots that it does not ask for.
     fn within(&self) -> Option<&RowSet> {
         None
+    }
+
+    /// Takes out of a set the rows that the request is not about.
+    fn keep_within(&self, rows: &mut RowSet) {
+        if let Some(within) = self.within() {
+            rows.intersect(within);
+        }
     }
 
     /// The rows of `tenant`.

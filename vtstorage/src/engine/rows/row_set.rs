@@ -25,6 +25,13 @@ impl RowSet {
         set
     }
 
+    /// The rows that are not members.
+    pub fn others(&self) -> Self {
+        let mut others = Self::of_range(self.rows, 0..self.rows);
+        others.subtract(self);
+        others
+    }
+
     /// Adds all rows of `range`.
     pub fn insert_range(&mut self, range: Range<u32>) {
         let (start, end) = (range.start as usize, range.end.min(self.rows) as usize);

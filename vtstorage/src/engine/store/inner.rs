@@ -8,7 +8,8 @@
 //!    written, which can take seconds. Never take it where a client waits: appends and queries do without it.
 //! 2. `merges`' state.
 //! 3. The gate of `heads`: appends share it while they log, and sealing has it alone.
-//! 4. `heads`' state, `retired`, and all others: for a few steps in memory. Whoever holds one of these takes no other lock, and
+//! 4. The entry of `heads`: who compares a batch with what is stored, which may read blocks, and who swaps rows for copies of them.
+//! 5. `heads`' state, `retired`, and all others: for a few steps in memory. Whoever holds one of these takes no other lock, and
 //!    neither reads nor writes the disk. Exceptions are `shown_hints`, which is taken before `hints`, and what writes a small
 //!    file of its own while it is locked: `damages` and `log_marks`.
 
@@ -130,7 +131,12 @@ impl StoreInner {
         };
         let counters = Counters::default();
         Self {
-            heads: Heads::new(found.flushed + 1, limits, found.partitions),
+            heads: Heads::new(
+                found.flushed + 1,
+                limits,
+                config.storage_max_recent_spans,
+                found.partitions,
+            ),
             hints: found.hints,
             dedup: Arc::new(RequestDedup::new(config.storage_max_seen_requests)),
             packer: WalPacker::default(),

@@ -13,6 +13,7 @@
 //! | `inner` | [`StoreInner`](inner::StoreInner), which holds all of these, and the order of its locks |
 //! | `damage` | Finds blocks that cannot be read and takes them out of sight |
 //! | `trace_index` | Finds the blocks of a trace |
+//! | `repeats` | Keeps one record of each span in sight |
 //! | `write` | Takes spans of clients and of other nodes |
 //! | `upkeep` | Flush, merge, retention and what else happens later |
 //! | `recovery` | Puts in order what a stop has left behind |
@@ -29,6 +30,7 @@ mod log;
 mod memory;
 mod policy;
 mod recovery;
+mod repeats;
 mod setup;
 mod trace_index;
 mod upkeep;

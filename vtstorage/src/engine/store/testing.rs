@@ -1,6 +1,9 @@
 //! What the tests of the store share: spans to write, and a picture of all that is stored.
 
 pub(crate) mod broken;
+mod records;
+
+pub(crate) use records::{in_order, in_sight, parts_and_whole, write_spans};
 
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::block::BlockId;

@@ -108,10 +108,8 @@ impl Spans {
         };
         query.count_block();
         query.count_rows(rows);
-        let mut want = RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant()));
-        if let Some(within) = rows.within() {
-            want.intersect(within);
-        }
+        // Also rows that do not count: a gap would cut a trace in two.
+        let want = RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant()));
         let mut all = Self::of_rows(rows, &want)?;
         for (row, span) in (all.first_row..).zip(&mut all.spans) {
             span.counts = counting.contains(row);

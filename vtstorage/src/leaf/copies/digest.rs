@@ -45,7 +45,7 @@ fn digest(
         let part = (0..extent.slots).map(Slot);
         let part: SlotSet = part.filter(|slot| u64::from(slot.0) % passes == pass).collect();
         let mut hashes = BySlot::new();
-        let mut identities = Identities::new(None, |trace, identity: &[u8]| {
+        let mut identities = Identities::new(None, |trace, identity: &[u8], _| {
             let slot = Slot::of(trace, extent.slots);
             hashes.entry(slot).or_default().push(xxh3_64(identity));
         });

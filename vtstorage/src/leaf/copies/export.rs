@@ -120,7 +120,7 @@ impl Export {
             .blocks()
             .filter(|block| wanted(block.day) && self.extent.has_epoch(block.epoch()));
         for block in blocks {
-            self.whole_block(block).inspect_err(|stop| {
+            self.whole_block(view, block).inspect_err(|stop| {
                 if let Stop::Failed(why) = stop {
                     self.finder.unreadable(block, why);
                 }
@@ -128,11 +128,14 @@ impl Export {
         }
         for head in view.batches() {
             let rows = head.batch.rows.len() as u32;
-            let kept = match self.extent.of_batch(&head.batch) {
+            let mut kept = match self.extent.of_batch(&head.batch) {
                 KeptRows::Nothing => continue,
                 KeptRows::All => RowSet::of_range(rows, 0..rows),
                 KeptRows::Some(kept) => kept,
             };
+            if let Some(current) = view.current_rows_of_head(head) {
+                kept.intersect(&current);
+            }
             let start = |row: &usize| head.batch.rows.get(*row).map_or(0, |row| row.start);
             let kept = kept.iter().map(|row| row as usize);
             let kept: Vec<usize> = kept.filter(|row| wanted(UnixNanos(start(row)).day())).collect();
@@ -141,19 +144,23 @@ impl Export {
         Ok(())
     }
 
-    fn whole_block(&self, block: &StoredBlock) -> Result<(), Stop> {
+    fn whole_block(&self, view: &View, block: &StoredBlock) -> Result<(), Stop> {
+        let current = view.current_rows_of_block(block);
         let block = block.open()?;
         let mut tenants = block.header.tenants.iter();
-        tenants.try_for_each(|tenant| self.block(&block, TenantId(tenant.tenant)))
+        tenants.try_for_each(|tenant| self.block(&block, TenantId(tenant.tenant), current.as_ref()))
     }
 
-    fn block(&self, block: &Block, tenant: TenantId) -> Result<(), Stop> {
+    fn block(&self, block: &Block, tenant: TenantId, current: Option<&RowSet>) -> Result<(), Stop> {
         let mut rows = block.rows(Caching::Skip);
-        let kept = match self.extent.of_block(block.epoch(), tenant, &mut rows)? {
+        let mut kept = match self.extent.of_block(block.epoch(), tenant, &mut rows)? {
             KeptRows::Nothing => return Ok(()),
             KeptRows::All => RowSet::of_range(block.header.rows, rows.tenant_rows(tenant)),
             KeptRows::Some(kept) => kept,
         };
+        if let Some(current) = current {
+            kept.intersect(current);
+        }
         for ranges in portions(&kept.ranges(), ROWS) {
             let batch = rows.read_rows(&ranges)?;
             let all: Vec<usize> = (0..batch.rows.len()).collect();

@@ -1,18 +1,19 @@
-//! What makes a span the same as another one, as bytes: tenant, trace, span, kind, start and name. Found in heads and
+//! The identities of spans, as bytes: tenant, trace, span, kind, start and name. Found in heads and
 //! blocks, for digests and for what is fetched anew.
 
 use crate::engine::batch::SpanBatch;
-use crate::engine::block::{Block, Caching, KeptRows, StoredBlock};
+use crate::engine::block::{BlockRows, Caching, KeptRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
 use crate::engine::store::View;
 use crate::leaf::extent::RowExtent;
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{Column, SpanField};
+use common::span::duration_nanos;
 use common::time::UnixNanos;
 use common::value::AttrValue;
 
-/// Calls a function with the trace and the identity of each span that it visits.
+/// Calls a function with the trace, the identity and the duration of each span that it visits. Superseded rows are not visited.
 pub(super) struct Identities<F> {
     /// Spans of this day only
     day: Option<u32>,
@@ -30,9 +31,11 @@ struct Identity<'a> {
     kind: i32,
     start: u64,
     name: &'a [u8],
+    /// No part of it: tells which of two records ended last
+    duration: u64,
 }
 
-impl<F: FnMut(TraceId, &[u8])> Identities<F> {
+impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
     pub(super) fn new(day: Option<u32>, each: F) -> Self {
         Self {
             day,
@@ -54,7 +57,7 @@ impl<F: FnMut(TraceId, &[u8])> Identities<F> {
             .blocks()
             .filter(|block| wanted(block.day) && extent.has_epoch(block.epoch()));
         for block in blocks.collect::<Vec<_>>() {
-            let visited = self.visit_block(block, extent);
+            let visited = self.visit_block(view, block, extent);
             visited.inspect_err(|why| unreadable(block, why))?;
         }
         Ok(())
@@ -63,27 +66,43 @@ impl<F: FnMut(TraceId, &[u8])> Identities<F> {
     /// Visits those that are in no block yet.
     pub(super) fn visit_heads(&mut self, view: &View, extent: &RowExtent) {
         for head in view.batches() {
-            match extent.of_batch(&head.batch) {
-                KeptRows::Nothing => {}
-                KeptRows::All => self.visit_batch(&head.batch, None),
-                KeptRows::Some(kept) => self.visit_batch(&head.batch, Some(&kept)),
+            let rows = head.batch.rows.len() as u32;
+            let mut want = match extent.of_batch(&head.batch) {
+                KeptRows::Nothing => continue,
+                KeptRows::All => RowSet::of_range(rows, 0..rows),
+                KeptRows::Some(kept) => kept,
+            };
+            if let Some(current) = view.current_rows_of_head(head) {
+                want.intersect(&current);
             }
+            want.iter().for_each(|row| self.visit_row(&head.batch, row as usize));
         }
     }
 
     /// Visits the spans of a block that are in the extent.
-    pub(super) fn visit_block(&mut self, block: &StoredBlock, extent: &RowExtent) -> Result<(), StorageError> {
+    pub(super) fn visit_block(
+        &mut self,
+        view: &View,
+        block: &StoredBlock,
+        extent: &RowExtent,
+    ) -> Result<(), StorageError> {
         let open = block.open()?;
-        let mut tenants = block.summary.tenants.iter();
-        tenants.try_for_each(|tenant| self.visit_tenant(&open, *tenant, extent))
-    }
-
-    fn visit_batch(&mut self, batch: &SpanBatch, kept: Option<&RowSet>) {
-        for row in 0..batch.rows.len() {
-            if kept.is_none_or(|kept| kept.contains(row as u32)) {
-                self.visit_row(batch, row);
+        let mut rows = open.rows(Caching::Skip);
+        if let Some(current) = view.current_rows_of_block(block) {
+            rows.restrict(current);
+        }
+        for tenant in &block.summary.tenants {
+            let mut want = match extent.of_block(block.epoch(), *tenant, &mut rows)? {
+                KeptRows::Nothing => continue,
+                KeptRows::All => RowSet::of_range(rows.rows(), rows.tenant_rows(*tenant)),
+                KeptRows::Some(kept) => kept,
+            };
+            rows.keep_within(&mut want);
+            if !want.is_empty() {
+                self.visit_rows(&mut rows, *tenant, &want)?;
             }
         }
+        Ok(())
     }
 
     /// Visits one span of a batch.
@@ -97,25 +116,21 @@ impl<F: FnMut(TraceId, &[u8])> Identities<F> {
                 kind: span.kind,
                 start: span.start,
                 name: batch.bytes(span.name),
+                duration: duration_nanos(span.start, span.end),
             });
         }
     }
 
-    fn visit_tenant(&mut self, block: &Block, tenant: TenantId, extent: &RowExtent) -> Result<(), StorageError> {
-        let mut rows = block.rows(Caching::Skip);
-        let want = match extent.of_block(block.epoch(), tenant, &mut rows)? {
-            KeptRows::Nothing => return Ok(()),
-            KeptRows::All => RowSet::of_range(block.header.rows, rows.tenant_rows(tenant)),
-            KeptRows::Some(kept) => kept,
-        };
+    fn visit_rows(&mut self, rows: &mut BlockRows<'_>, tenant: TenantId, want: &RowSet) -> Result<(), StorageError> {
         let mut load = |field| {
-            let loaded = rows.load(&Column::Field(field), &want)?;
+            let loaded = rows.load(&Column::Field(field), want)?;
             loaded.ok_or_else(|| StorageError::corrupt("column", "every span has one"))
         };
         let (traces, spans) = (load(SpanField::TraceId)?, load(SpanField::SpanId)?);
         let (kinds, starts, names) = (load(SpanField::Kind)?, load(SpanField::Start)?, load(SpanField::Name)?);
-        let [mut trace, mut span, mut kind, mut start, mut name] =
-            [&traces, &spans, &kinds, &starts, &names].map(Cursor::new);
+        let durations = load(SpanField::Duration)?;
+        let [mut trace, mut span, mut kind, mut start, mut name, mut duration] =
+            [&traces, &spans, &kinds, &starts, &names, &durations].map(Cursor::new);
         for row in want.iter() {
             let identity = Identity {
                 tenant,
@@ -124,6 +139,7 @@ impl<F: FnMut(TraceId, &[u8])> Identities<F> {
                 kind: kind.at(row, int_of)? as i32,
                 start: start.at(row, uint_of)?,
                 name: name.at(row, text_of)?,
+                duration: duration.at(row, uint_of)?,
             };
             self.visit(&identity);
         }
@@ -138,7 +154,7 @@ impl<F: FnMut(TraceId, &[u8])> Identities<F> {
         self.bytes.extend(of.kind.to_be_bytes());
         self.bytes.extend(of.start.to_be_bytes());
         self.bytes.extend_from_slice(of.name);
-        (self.each)(of.trace, &self.bytes);
+        (self.each)(of.trace, &self.bytes, of.duration);
     }
 }
 

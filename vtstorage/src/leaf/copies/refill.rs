@@ -7,10 +7,10 @@ use crate::engine::error::StorageError;
 use crate::engine::store::{View, background};
 use crate::leaf::Leaf;
 use crate::leaf::extent::RowExtent;
-use common::cluster::{Extent, Placement, ReplicaWrite};
+use common::cluster::{Extent, ReplicaWrite};
 use common::contract::WriteError;
 use common::ids::RequestId;
-use hashbrown::HashSet;
+use hashbrown::HashMap;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -20,7 +20,8 @@ const HELD: u64 = 4 << 20;
 /// Which spans of a day are stored, of some slots and epochs.
 #[derive(Debug, Default)]
 pub struct DaySpans {
-    spans: HashSet<u128>,
+    /// By the hash of its identity the duration of each
+    spans: HashMap<u128, u64>,
     /// What is given, in messages: for their request ids
     given: u64,
 }
@@ -35,17 +36,23 @@ impl DaySpans {
         self.spans.is_empty()
     }
 
-    pub(super) fn add(&mut self, identity: &[u8]) {
-        self.spans.insert(xxh3_128(identity));
+    /// Whether the record is new: what was lost may be the end of a span whose beginning is here.
+    pub(super) fn add(&mut self, identity: &[u8], duration: u64) -> bool {
+        let is_new = !self.has(identity, duration);
+        if is_new {
+            self.spans.insert(xxh3_128(identity), duration);
+        }
+        is_new
     }
 
-    pub(super) fn has(&self, identity: &[u8]) -> bool {
-        self.spans.contains(&xxh3_128(identity))
+    pub(super) fn has(&self, identity: &[u8], duration: u64) -> bool {
+        let known = self.spans.get(&xxh3_128(identity));
+        known.is_some_and(|known| *known >= duration)
     }
 
     /// Whether all spans of another are in it.
     pub fn has_all_of(&self, other: &Self) -> bool {
-        other.spans.is_subset(&self.spans)
+        other.spans.keys().all(|span| self.spans.contains_key(span))
     }
 }
 
@@ -79,8 +86,8 @@ impl Leaf<'_> {
     ) -> Result<u64, WriteError> {
         let batch = self.0.decoded(&write)?;
         let mut is_new = Vec::with_capacity(batch.rows.len());
-        let mut identities = Identities::new(None, |_, identity: &[u8]| {
-            is_new.push(known.spans.insert(xxh3_128(identity)));
+        let mut identities = Identities::new(None, |_, identity: &[u8], duration| {
+            is_new.push(known.add(identity, duration));
         });
         (0..batch.rows.len()).for_each(|row| identities.visit_row(&batch, row));
         let rows = is_new.iter().enumerate().filter(|(_, new)| **new);
@@ -97,8 +104,7 @@ impl Leaf<'_> {
             .iter_mut()
             .for_each(|part| part.id = RequestId(xxh3_128(&id)));
         loop {
-            // No client sends what has this id.
-            match self.0.write_replica(write.clone(), slots, &Placement::default()).await {
+            match self.0.write_copy(write.clone(), slots).await {
                 // Its clients go first.
                 Err(WriteError::Overloaded { retry_after, .. }) => tokio::time::sleep(retry_after).await,
                 outcome => return outcome.map(|()| spans),
@@ -116,8 +122,8 @@ pub(super) fn portions_of<'v>(view: &View, blocks: impl Iterator<Item = &'v Arc<
 
 fn known(view: &View, day: u32, extent: Extent, unreadable: &Unreadable<'_>) -> Result<DaySpans, StorageError> {
     let mut known = DaySpans::default();
-    let mut identities = Identities::new(Some(day), |_, identity: &[u8]| {
-        known.add(identity);
+    let mut identities = Identities::new(Some(day), |_, identity: &[u8], duration| {
+        known.add(identity, duration);
     });
     identities.visit_view(view, &RowExtent::new(extent), unreadable)?;
     Ok(known)

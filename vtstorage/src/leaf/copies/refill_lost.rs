@@ -11,6 +11,7 @@ use crate::leaf::Leaf;
 use crate::leaf::extent::RowExtent;
 use common::cluster::{Extent, ReplicaWrite};
 use common::contract::WriteError;
+use common::ids::TraceId;
 use common::time::UnixNanos;
 use hashbrown::HashSet;
 
@@ -37,7 +38,7 @@ impl Leaf<'_> {
     pub fn stored(self, extent: Extent) -> Stored {
         let (view, extent) = (self.0.view(), RowExtent::new(extent));
         let mut known = DaySpans::default();
-        Identities::new(None, |_, identity: &[u8]| known.add(identity)).visit_heads(&view, &extent);
+        Identities::new(None, adding_to(&mut known)).visit_heads(&view, &extent);
         Stored {
             view,
             finder: self.0.block_finder(),
@@ -66,11 +67,19 @@ impl Leaf<'_> {
     }
 }
 
+fn adding_to(known: &mut DaySpans) -> impl FnMut(TraceId, &[u8], u64) {
+    |_, identity, duration| {
+        known.add(identity, duration);
+    }
+}
+
 impl Stored {
     /// Comes to know all that is stored of the traces in a batch.
     fn look_up(mut self, batch: &SpanBatch) -> Result<Self, StorageError> {
         let mut is_known = Vec::with_capacity(batch.rows.len());
-        let mut identities = Identities::new(None, |_, identity: &[u8]| is_known.push(self.known.has(identity)));
+        let mut identities = Identities::new(None, |_, identity: &[u8], duration| {
+            is_known.push(self.known.has(identity, duration))
+        });
         (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
         let rows = batch.rows.iter().zip(&is_known);
         let mut hashes: Vec<u64> = rows.filter(|(_, known)| !**known).map(|(row, _)| row.hash).collect();
@@ -78,9 +87,8 @@ impl Stored {
         let blocks = self.finder.blocks_of_traces(&self.view, batch.tenant, &hashes)?;
         for block in blocks.into_iter().flatten() {
             if self.read.insert((block.day, block.id)) {
-                let known = &mut self.known;
-                let visited =
-                    Identities::new(None, |_, identity: &[u8]| known.add(identity)).visit_block(&block, &self.extent);
+                let mut identities = Identities::new(None, adding_to(&mut self.known));
+                let visited = identities.visit_block(&self.view, &block, &self.extent);
                 visited.inspect_err(|why| self.finder.unreadable(&block, why))?;
             }
         }

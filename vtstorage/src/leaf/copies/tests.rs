@@ -1,10 +1,15 @@
 //! What a damaged store has lost comes back from a copy, once.
 
+use super::export;
+use crate::engine::batch::{DecodeLimits, SpanBatch};
 use crate::engine::store::testing::broken::*;
 use crate::engine::store::testing::*;
 use crate::engine::store::{Engine, Environment};
 use crate::leaf::Leaf;
 use common::cluster::Extent;
+use common::ids::{Epoch, TenantId};
+use common::otlp::encode::protobuf;
+use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use futures::StreamExt as _;
 use std::collections::BTreeSet;
@@ -146,4 +151,51 @@ async fn replicas_give_what_came_lately_and_not_all_that_they_have() {
         [given(0).await, given(1).await, given(2).await, given(3).await],
         [80, 60, 40, 40]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_span_comes_back_where_only_its_beginning_is_left() {
+    let dirs = [(), ()].map(|()| tempfile::tempdir().unwrap());
+    let [engine, replica] = dirs.each_ref().map(|dir| open(dir.path(), &[]));
+    let [first, second, whole] = parts_and_whole(0);
+    for store in [&engine, &replica] {
+        write_spans(store, std::slice::from_ref(&first)).await;
+        store.force_flush().await.unwrap();
+    }
+    write_spans(&replica, &[second]).await;
+    let mut exports = Leaf(&replica).export_since(Extent::all(SLOTS), UnixNanos(0));
+    let mut stored = Leaf(&engine).stored(Extent::all(SLOTS));
+    while let Some(write) = exports.next().await {
+        (stored, _) = Leaf(&engine)
+            .refill_lost(write.unwrap(), SLOTS, 0, stored)
+            .await
+            .unwrap();
+    }
+    assert_eq!(in_sight(&engine.view()), [whole]);
+}
+
+/// An earlier release may have stored parts that are one span today.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_has_the_digest_of_its_source_whatever_could_be_joined() {
+    let dirs = [(), ()].map(|()| tempfile::tempdir().unwrap());
+    let [source, target] = dirs.each_ref().map(|dir| open(dir.path(), &[]));
+    let [first, second, _] = parts_and_whole(0);
+    let renamed = Span {
+        name: "other".into(),
+        ..second
+    };
+    let limits = DecodeLimits { max_columns: 8 };
+    let parts = SpanBatch::decode(TenantId(0), Epoch(0), protobuf(&[first, renamed]), limits).unwrap();
+    source
+        .write_copy(export::message(&parts, &[0, 1], SLOTS).unwrap(), SLOTS)
+        .await
+        .unwrap();
+    let mut exports = Leaf(&source).export(Extent::all(SLOTS));
+    while let Some(write) = exports.next().await {
+        target.write_copy(write.unwrap(), SLOTS).await.unwrap();
+    }
+    target.force_flush().await.unwrap();
+    let digest = Leaf(&target).digest(Extent::all(SLOTS)).await.unwrap();
+    assert_eq!(digest.values().map(|slot| slot.spans).sum::<u64>(), 2);
+    assert_eq!(digest, Leaf(&source).digest(Extent::all(SLOTS)).await.unwrap());
 }

@@ -97,9 +97,7 @@ impl RowFilter {
         kept: &mut ColumnReuse<'_>,
     ) -> Result<Option<RowSet>, StorageError> {
         let mut left = RowSet::of_range(source.rows(), source.tenant_rows(tenant));
-        if let Some(within) = source.within() {
-            left.intersect(within);
-        }
+        source.keep_within(&mut left);
         let bounds: Vec<Test> = bounds.iter().map(Test::of_bound).collect();
         if left.is_empty() || !self.is_possible(source, &bounds)? {
             return Ok(None);

@@ -15,7 +15,7 @@ use std::ops::Range;
 /// Rows of a source that follow each other, and the number of their trace in the piece; in the order of rows.
 pub(super) type Runs = Vec<(Range<u32>, u32)>;
 
-/// Adds the rows of `runs` to `table`.
+/// Adds the rows of `runs` to `table`, unless they are superseded.
 pub(super) fn load(
     query: &Query,
     prepared: &PreparedProgram,
@@ -25,13 +25,12 @@ pub(super) fn load(
 ) -> Result<(), StorageError> {
     let mut want = RowSet::empty(source.rows());
     runs.iter().for_each(|(rows, _)| want.insert_range(rows.clone()));
-    let mut wanted = Wanted {
-        rows: runs.iter().flat_map(|(rows, _)| rows.clone()).collect(),
-        nodes: runs
-            .iter()
-            .flat_map(|(rows, trace)| rows.clone().map(move |_| of_trace(*trace)))
-            .collect(),
-    };
+    source.keep_within(&mut want);
+    let all = runs
+        .iter()
+        .flat_map(|(rows, trace)| rows.clone().map(move |row| (row, of_trace(*trace))));
+    let (rows, nodes) = all.filter(|(row, _)| want.contains(*row)).unzip();
+    let mut wanted = Wanted { rows, nodes };
     for field in FIELDS {
         if let Some(loaded) = source.load(&Column::Field(field), &want)? {
             wanted.set(field, &loaded);

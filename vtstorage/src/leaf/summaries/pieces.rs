@@ -3,7 +3,6 @@
 use super::PreparedProgram;
 use super::load::{Runs, load};
 use super::places::{Hashed, Places};
-use crate::engine::batch::BatchRows;
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSource as _;
@@ -187,9 +186,8 @@ impl<T, L: Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, Stor
     fn read(&self, located: Located, table: &mut SpanTable) -> Result<(), StorageError> {
         let query = &self.query;
         for (head, runs) in &located.heads {
-            give_way()?;
             if let Some(head) = self.heads.get(*head) {
-                load(query, &self.prepared, &mut BatchRows::new(&head.batch), runs, table)?;
+                load(query, &self.prepared, &mut query.whole_head(head)?, runs, table)?;
             }
         }
         for (block, runs) in &located.blocks {

@@ -26,15 +26,23 @@ pub(super) struct Sending {
 }
 
 impl Sending {
-    /// Those of `ranked` that have rows, which are in `batches`.
-    pub(super) fn new(ranked: &[(u64, TraceId)], batches: Vec<Arc<SpanBatch>>, mut places: Vec<RowPlace>) -> Self {
+    /// Those of `ranked` that have rows, which are in `batches`. `None` where a span may have several records, as it has if these came
+    /// under two epochs.
+    pub(super) fn new(
+        ranked: &[(u64, TraceId)],
+        batches: Vec<Arc<SpanBatch>>,
+        mut places: Vec<RowPlace>,
+    ) -> Option<Self> {
         places.sort_by(|a, b| a.0.cmp(&b.0).then_with(|| key(&batches, *a).cmp(&key(&batches, *b))));
-        Self {
+        let id = |place: RowPlace| (place.0, key(&batches, place).map(|(start, id, ..)| (start, id)));
+        let may_repeat = !places.is_sorted_by(|a, b| id(*a) < id(*b))
+            || batches.iter().any(|batch| batch.no_start_column().is_some());
+        (!may_repeat).then(|| Self {
             ranked: ranked.to_vec(),
             batches,
             parts: parts(&places),
             places,
-        }
+        })
     }
 
     /// How many parts there are, which is at least one.
@@ -46,21 +54,14 @@ impl Sending {
     pub(super) fn write(&self, part: usize, stats: ScanStats) -> Result<Vec<u8>, StorageError> {
         let mut out = SpanWriter::default();
         let mut encoders: Vec<Option<SpanEncoder<'_>>> = self.batches.iter().map(|_| None).collect();
-        let mut before: Option<RowPlace> = None;
+        let mut before = None;
         let places = self.parts.get(part).and_then(|part| self.places.get(part.clone()));
         for place in places.unwrap_or_default() {
             let (trace, batch, row) = *place;
-            match before.replace(*place) {
-                Some(known) if known.0 == trace => {
-                    if key(&self.batches, known) == key(&self.batches, *place) {
-                        continue;
-                    }
-                }
-                _ => {
-                    if let Some((rank, id)) = self.ranked.get(trace) {
-                        out.trace(*rank, *id);
-                    }
-                }
+            if before.replace(trace) != Some(trace)
+                && let Some((rank, id)) = self.ranked.get(trace)
+            {
+                out.trace(*rank, *id);
             }
             if let (Some(encoder), Some(batch)) = (encoders.get_mut(batch), self.batches.get(batch)) {
                 let encoder = encoder.get_or_insert_with(|| SpanEncoder::new(batch));
@@ -87,7 +88,7 @@ fn parts(places: &[RowPlace]) -> Vec<Range<usize>> {
     parts
 }
 
-/// What orders the spans of a trace, and is the same of repeated ones.
+/// What orders the spans of a trace.
 fn key(batches: &[Arc<SpanBatch>], (_, batch, row): RowPlace) -> Option<(u64, &[u8; 8], i32, &[u8])> {
     let batch = batches.get(batch)?;
     let row: &SpanRow = batch.rows.get(row)?;

@@ -70,8 +70,11 @@ impl<'b> BlockRows<'b> {
         tenants.find(|of| of.tenant == tenant.0).map(|of| of.minutes.as_slice())
     }
 
-    /// From now on the request is about these rows only.
-    pub fn restrict(&mut self, within: RowSet) {
+    /// From now on the request is about no other rows than these.
+    pub fn restrict(&mut self, mut within: RowSet) {
+        if let Some(before) = &self.within {
+            within.intersect(before);
+        }
         self.within = Some(within);
     }
 

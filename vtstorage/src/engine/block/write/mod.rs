@@ -9,15 +9,17 @@ mod dictionary;
 mod intrinsics;
 mod order;
 mod origins;
+mod repeats;
 mod table;
 mod trace;
 
 use crate::engine::batch::{CellKind, SpanBatch};
 use crate::engine::block::header::{BlockColumns, BlockHeader, EventColumns, Field, HASH_PARTS, TenantRows};
-use crate::engine::block::{BlockOptions, EncodedBlock};
+use crate::engine::block::{BlockOptions, EncodedBlock, SourceRow};
 use crate::engine::codec::IntKind;
 use crate::engine::codec::ints::IntUse;
 use crate::engine::error::StorageError;
+use crate::engine::rows::RowSet;
 use columns::{ColumnBuilder, Streams};
 use common::ids::TenantId;
 use common::span::duration_nanos;
@@ -28,25 +30,35 @@ use std::sync::Arc;
 use table::{ColumnMap, TableBuilder};
 use trace::{Minutes, Parents, TraceRow, fetch};
 
-/// Encodes batches as blocks: one or more for each day and epoch. Repeated spans (same identity) are kept once.
+/// Encodes batches as blocks: one or more for each day and epoch. Rows with the same identity are joined.
 pub fn encode(batches: &[Arc<SpanBatch>], options: &BlockOptions) -> Result<Vec<EncodedBlock>, StorageError> {
-    order::blocks(batches, options)
-        .iter()
-        .map(|rows| encode_block(batches, rows, options))
+    encode_without(batches, &[], options)
+}
+
+/// As [`encode`], without some rows of each batch.
+pub fn encode_without(
+    batches: &[Arc<SpanBatch>],
+    left_out: &[Option<RowSet>],
+    options: &BlockOptions,
+) -> Result<Vec<EncodedBlock>, StorageError> {
+    let blocks = order::blocks(batches, left_out, options).into_iter();
+    blocks
+        .map(|rows| encode_block(batches.to_vec(), rows, options))
         .collect()
 }
 
 fn encode_block(
-    batches: &[Arc<SpanBatch>],
-    rows: &BlockRows,
+    mut batches: Vec<Arc<SpanBatch>>,
+    mut rows: BlockRows,
     options: &BlockOptions,
 ) -> Result<EncodedBlock, StorageError> {
+    let sources = repeats::join_rows(&mut batches, &mut rows, options.max_columns)?;
     let spans = rows.tenants.iter().map(|(_, rows)| rows.len()).sum();
-    let mut writer = Writer::new(batches, spans, options);
+    let mut writer = Writer::new(&batches, spans, options);
     for (tenant, rows) in &rows.tenants {
         writer.tenant(*tenant, rows);
     }
-    writer.finish(rows)
+    writer.finish(&rows, sources)
 }
 
 /// One block under construction.
@@ -255,7 +267,7 @@ impl<'a> Writer<'a> {
             .push_field(Field::LinksEnd, CellKind::Int, self.links_end, &[]);
     }
 
-    fn finish(self, block: &BlockRows) -> Result<EncodedBlock, StorageError> {
+    fn finish(self, block: &BlockRows, sources: Vec<SourceRow>) -> Result<EncodedBlock, StorageError> {
         let mut streams = Streams::new()?;
         let (rows, traces) = (self.rows(), self.traces.len() as u32);
         let services = services(&self.resources.distinct)?;
@@ -313,6 +325,7 @@ impl<'a> Writer<'a> {
             chunks: streams.chunks,
             traces: self.traces,
             catalogue,
+            sources,
         })
     }
 }

@@ -1,10 +1,11 @@
 //! The order of rows in a block, and how many rows are cut into blocks. Pure.
 
 use crate::engine::batch::{SpanBatch, SpanRow};
-use crate::engine::block::BlockOptions;
+use crate::engine::block::{BlockOptions, SourceRow};
+use crate::engine::rows::RowSet;
 use common::ids::{Epoch, TenantId};
 use common::time::UnixNanos;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// A row of one of the batches that are encoded together.
@@ -16,12 +17,24 @@ pub(super) struct RowRef {
     pub(super) row: u32,
 }
 
+impl RowRef {
+    pub(super) fn source(self, becomes: u32) -> SourceRow {
+        SourceRow {
+            batch: self.batch,
+            row: self.row,
+            becomes,
+        }
+    }
+}
+
 /// The rows of one block to be.
 #[derive(Debug)]
 pub(super) struct BlockRows {
     pub(super) day: u32,
     pub(super) epoch: Epoch,
     pub(super) tenants: Vec<(TenantId, Vec<RowRef>)>,
+    /// Further rows of some spans, each behind the one that `tenants` has, in the order of those
+    pub(super) repeats: Vec<(RowRef, RowRef)>,
 }
 
 /// The row a reference names.
@@ -31,12 +44,21 @@ pub(super) fn row_of(batches: &[Arc<SpanBatch>], at: RowRef) -> Option<(&SpanBat
     Some((batch, batch.rows.get(at.row as usize)?))
 }
 
-/// Sorts all rows, drops repeated spans, and cuts blocks between traces (within one only if it alone is too large).
-pub(super) fn blocks(batches: &[Arc<SpanBatch>], options: &BlockOptions) -> Vec<BlockRows> {
+/// Sorts all rows but those that are left out of each batch, sets repeats aside, and cuts blocks between traces (within one only if it
+/// alone is too large).
+pub(super) fn blocks(
+    batches: &[Arc<SpanBatch>],
+    left_out: &[Option<RowSet>],
+    options: &BlockOptions,
+) -> Vec<BlockRows> {
     let mut groups: BTreeMap<(u32, Epoch), BTreeMap<TenantId, Vec<RowRef>>> = BTreeMap::new();
     for (number, batch) in batches.iter().enumerate() {
         let mut current: Option<(u32, &mut Vec<RowRef>)> = None;
+        let left_out = left_out.get(number).and_then(Option::as_ref);
         for (row, span) in batch.rows.iter().enumerate() {
+            if left_out.is_some_and(|rows| rows.contains(row as u32)) {
+                continue;
+            }
             let day = UnixNanos(span.start).day();
             let at = RowRef {
                 hash: span.hash,
@@ -60,12 +82,25 @@ pub(super) fn blocks(batches: &[Arc<SpanBatch>], options: &BlockOptions) -> Vec<
         }
     }
     let mut out = Vec::new();
+    let mut repeats: HashMap<(u32, u32), Vec<RowRef>> = HashMap::new();
     for ((day, epoch), mut tenants) in groups {
         for rows in tenants.values_mut() {
             sort(batches, rows);
-            rows.dedup_by(|a, b| is_same_span(batches, *a, *b));
+            rows.dedup_by(|next, first| {
+                let is_repeat = is_same_span(batches, *next, *first);
+                if is_repeat {
+                    repeats.entry((first.batch, first.row)).or_default().push(*next);
+                }
+                is_repeat
+            });
         }
         cut(day, epoch, tenants, options.max_rows.max(1) as usize, &mut out);
+    }
+    for block in out.iter_mut().filter(|_| !repeats.is_empty()) {
+        for first in block.tenants.iter().flat_map(|(_, rows)| rows) {
+            let others = repeats.get(&(first.batch, first.row)).into_iter().flatten();
+            block.repeats.extend(others.map(|repeat| (*first, *repeat)));
+        }
     }
     out
 }
@@ -121,6 +156,7 @@ fn cut(day: u32, epoch: Epoch, tenants: BTreeMap<TenantId, Vec<RowRef>>, max_row
                     day,
                     epoch,
                     tenants: std::mem::take(&mut block),
+                    repeats: Vec::new(),
                 });
                 held = 0;
             }
@@ -131,6 +167,7 @@ fn cut(day: u32, epoch: Epoch, tenants: BTreeMap<TenantId, Vec<RowRef>>, max_row
             day,
             epoch,
             tenants: block,
+            repeats: Vec::new(),
         });
     }
     out.retain(|block| !block.tenants.is_empty());

@@ -53,6 +53,8 @@ macro_rules! counters {
 
 counters! {
     repeated_requests = "vt_repeated_requests_total": "requests that were acknowledged again without being stored again",
+    repeated_spans = "vt_repeated_spans_total": "records of a span that had come before: repeats, finished versions and second parts",
+    repeat_lookups = "vt_repeat_lookups_total": "spans that were looked for among the stored ones when they came",
     overloaded_writes = "vt_overloaded_writes_total": "batches refused because spans came faster than they were written",
     flushes = "vt_flushes_total": "how often spans in memory were written to disk as blocks",
     flush_failures = "vt_flush_failures_total": "attempts to write spans in memory to disk as blocks that failed",

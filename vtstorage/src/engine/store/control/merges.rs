@@ -190,6 +190,7 @@ fn candidates(view: &PartitionView, without: &BTreeSet<BlockId>) -> Vec<Candidat
                 block.summary.rows,
                 view.chunk_bytes.get(&block.id).copied().unwrap_or_default(),
             ),
+            superseded_percent: (block.superseded.len() as u32 * 100).div_ceil(block.summary.rows.max(1)),
         })
         .collect()
 }

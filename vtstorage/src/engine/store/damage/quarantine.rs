@@ -66,7 +66,9 @@ impl StoreInner {
         for (day, id) in &blocks {
             let index = Partition::new(*day).index;
             if self.rocks.has_family(&index) {
-                batch.delete_cf(&self.rocks.family(&index)?, keys::header(*id)?);
+                let index = self.rocks.family(&index)?;
+                batch.delete_cf(&index, keys::header(*id)?);
+                batch.delete_cf(&index, keys::superseded(*id)?);
                 batch.put_cf(&meta, keys::unowned(*day, *id), []);
             }
         }

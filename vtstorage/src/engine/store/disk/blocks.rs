@@ -4,8 +4,9 @@
 use super::partition::Partition;
 use super::rocks::Rocks;
 use super::{families, keys};
-use crate::engine::block::{BlockHeader, BlockId, CatalogueEntry};
+use crate::engine::block::{BlockHeader, BlockId, CatalogueEntry, SourceRow};
 use crate::engine::error::StorageError;
+use crate::engine::rows::SupersededRows;
 use common::ids::TenantId;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
@@ -24,6 +25,9 @@ pub(crate) struct NewBlock {
     pub(crate) logged: bool,
     pub(crate) traces: Traces,
     pub(crate) catalogue: Vec<CatalogueEntry>,
+    pub(crate) sources: Vec<SourceRow>,
+    /// Rows that were superseded while it was made
+    pub(crate) superseded: Arc<SupersededRows>,
 }
 
 /// Deletes the chunks of blocks and the marks that say they have no header.

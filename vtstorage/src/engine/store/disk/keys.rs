@@ -15,12 +15,14 @@
 //! | `hint_index` | target u64, number u64 | version, bytes u32, time received u64 |
 //! | `day@…` | block u64, stream u16, segment u16 | chunk |
 //! | `index@…` | `h` block u32 | version, bytes of chunks u32, block header |
+//! | `index@…` | `s` block u32 | version, a bit for each row in words u64: which rows are superseded |
 //! | `index@…` | `t` tenant u64, trace hash u64, block u32 | empty |
 //! | `index@…` | `n` tenant u64, kind u32, length of service u32, service, name | version, first u64, last u64 |
 
 use super::catalogue::{Seen, SpanName};
 use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::error::StorageError;
+use crate::engine::rows::RowSet;
 use common::cluster::{NodeId, Slot};
 use common::ids::{Epoch, RequestId, TenantId};
 use common::time::UnixNanos;
@@ -50,6 +52,7 @@ pub(crate) const RETENTION: &[u8] = b"mretention";
 pub(crate) const PARTITION: u8 = b'p';
 pub(crate) const UNOWNED: u8 = b'u';
 pub(crate) const HEADER: u8 = b'h';
+pub(crate) const SUPERSEDED: u8 = b's';
 pub(crate) const TRACE: u8 = b't';
 pub(crate) const NAME: u8 = b'n';
 
@@ -58,6 +61,7 @@ pub(crate) const TRACE_PREFIX: usize = 17;
 
 const NAME_VERSION: u8 = 1;
 const HEADER_VERSION: u8 = 1;
+const SUPERSEDED_VERSION: u8 = 1;
 const HINT_VERSION: u8 = 1;
 
 pub(crate) fn partition(day: u32) -> [u8; 5] {
@@ -227,6 +231,40 @@ pub(crate) fn header_of(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
     }
 }
 
+pub(crate) fn superseded(block: BlockId) -> Result<[u8; 5], StorageError> {
+    let mut key = header(block)?;
+    key[0] = SUPERSEDED;
+    Ok(key)
+}
+
+pub(crate) fn superseded_block(key: &[u8]) -> Option<BlockId> {
+    match key {
+        [SUPERSEDED, block @ ..] => Some(BlockId(u64::from(u32::from_be_bytes(block.try_into().ok()?)))),
+        _ => None,
+    }
+}
+
+pub(crate) fn superseded_value(rows: &RowSet) -> Vec<u8> {
+    let words = rows.words().iter().flat_map(|word| word.to_be_bytes());
+    [SUPERSEDED_VERSION].into_iter().chain(words).collect()
+}
+
+/// Of a block with so many rows.
+pub(crate) fn superseded_of(value: &[u8], rows: u32) -> Result<RowSet, StorageError> {
+    const WHAT: &str = "the record of superseded rows";
+    let mut set = RowSet::empty(rows);
+    match value {
+        [SUPERSEDED_VERSION, words @ ..] if words.len() == size_of_val(set.words()) => {
+            for (number, word) in words.as_chunks::<8>().0.iter().enumerate() {
+                set.insert_word(number, u64::from_be_bytes(*word));
+            }
+            Ok(set)
+        }
+        [found, ..] if *found > SUPERSEDED_VERSION => Err(StorageError::newer(WHAT, *found, SUPERSEDED_VERSION)),
+        _ => Err(StorageError::corrupt(WHAT, "version or length")),
+    }
+}
+
 pub(crate) fn trace_prefix(tenant: TenantId, hash: u64) -> [u8; TRACE_PREFIX] {
     let mut key = [TRACE; TRACE_PREFIX];
     key[1..9].copy_from_slice(&tenant.0.to_be_bytes());
@@ -330,6 +368,17 @@ mod tests {
             last: u64::MAX,
         };
         assert_eq!(seen_of(&seen(times)), Some(times));
+        assert_eq!(superseded_block(&superseded(BlockId(77)).unwrap()), Some(BlockId(77)));
+        let value = superseded_value(&rows_3_and_64());
+        assert!(superseded_of(&value, 70).unwrap().iter().eq([3, 64]));
+        assert!(superseded_of(&value, 200).is_err());
+        assert!(matches!(superseded_of(&[2], 70), Err(StorageError::NewerFormat { .. })));
+    }
+
+    fn rows_3_and_64() -> RowSet {
+        let mut rows = RowSet::of_range(70, 3..4);
+        rows.insert(64);
+        rows
     }
 
     #[test]
@@ -357,6 +406,8 @@ mod tests {
             ("trace", trace(TenantId(1), 2, 3).to_vec()),
             ("name", super::name(TenantId(3), "shop", &span)),
             ("seen", seen(times).to_vec()),
+            ("superseded", superseded(BlockId(77)).unwrap().to_vec()),
+            ("superseded value", superseded_value(&rows_3_and_64())),
         ] {
             golden::same("keys.txt", name, &bytes);
         }

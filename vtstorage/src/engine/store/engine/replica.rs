@@ -9,6 +9,7 @@ use crate::engine::store::hints::HintStore;
 use crate::engine::store::upkeep::discard::rows_within;
 use common::cluster::{Extent, Placement, ReplicaWrite};
 use common::contract::WriteError;
+use common::span::repeats::Sameness;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 
 impl Engine {
@@ -21,7 +22,18 @@ impl Engine {
         slots: u16,
         placement: &Placement,
     ) -> Result<(), WriteError> {
-        self.inner.write_replica(write, slots, placement).await
+        self.inner
+            .write_replica(write, slots, placement, Sameness::WithParts)
+            .await
+    }
+
+    /// As [`Self::write_replica`], of spans that another node has stored: they keep their identities, which the nodes compare afterwards.
+    /// No client sends what has the write's request ids.
+    pub async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
+        let placement = Placement::default();
+        self.inner
+            .write_replica(write, slots, &placement, Sameness::Identical)
+            .await
     }
 
     /// The writes that are kept for other nodes; together they may take `max_bytes`.

@@ -3,8 +3,12 @@
 //!
 //! The gate makes a seal exact: an append holds it shared from the moment it takes a WAL sequence until its spans are in
 //! the open head, a seal holds it alone. So a head sealed at S has every batch up to S that is in no earlier head.
+//!
+//! Batches are logged side by side, and enter the head one after the other: each is compared with all that entered before.
 
+use super::recent::{RecentSpans, Suspects};
 use super::view::{Chunk, HeadBatch, HeadList, Partitions, View, join};
+use crate::engine::rows::{Revision, SupersededRows};
 use parking_lot::{Mutex, RwLock};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,6 +34,19 @@ pub(crate) struct HeadLimits {
     pub(crate) bytes: usize,
 }
 
+/// What changes beside a batch, so that one record of each of its spans is in sight.
+#[derive(Debug, Default)]
+pub(crate) struct Settled {
+    /// Rows of the batch, of other batches, and of blocks
+    pub(crate) superseded: Vec<(Arc<SupersededRows>, u32)>,
+    /// The spans that stand for several of these
+    pub(crate) joined: Option<HeadBatch>,
+    /// What those take in the log
+    pub(crate) wal_bytes: u64,
+    /// How many records were of a span that had another one
+    pub(crate) repeats: u64,
+}
+
 #[derive(Debug, Default)]
 struct OpenHead {
     list: HeadList,
@@ -48,6 +65,7 @@ struct HeadsAndBlocks {
     open: OpenHead,
     sealed: VecDeque<Arc<SealedHead>>,
     partitions: Arc<Partitions>,
+    revision: Revision,
 }
 
 /// What the heads hold.
@@ -66,6 +84,8 @@ pub(crate) struct Heads {
     next: AtomicU64,
     /// Memory of all heads
     held: AtomicUsize,
+    /// Held while a batch enters, which is the only time when rows are superseded
+    entry: Mutex<RecentSpans>,
     state: Mutex<HeadsAndBlocks>,
     limits: HeadLimits,
 }
@@ -86,8 +106,10 @@ struct Pushed {
 }
 
 impl Heads {
-    /// `next` is the first WAL sequence to be given out.
-    pub(crate) fn new(next: u64, limits: HeadLimits, partitions: Partitions) -> Self {
+    /// `next` is the first WAL sequence to be given out. So many `recent` spans are remembered.
+    pub(crate) fn new(next: u64, limits: HeadLimits, recent: usize, partitions: Partitions) -> Self {
+        let blocks = partitions.values().flat_map(|view| &view.blocks);
+        let recent = RecentSpans::new(recent, blocks.map(|of| of.summary.min_start..=of.summary.max_start));
         let state = HeadsAndBlocks {
             partitions: Arc::new(partitions),
             ..HeadsAndBlocks::default()
@@ -96,17 +118,19 @@ impl Heads {
             gate: RwLock::default(),
             next: next.into(),
             held: 0.into(),
+            entry: Mutex::new(recent),
             state: Mutex::new(state),
             limits,
         }
     }
 
-    /// Logs a batch by `log`, which is given its sequence, and makes it visible.
+    /// Logs a batch by `log`, which is given its sequence, and makes it visible. `settle` is called if it may repeat spans.
     pub(crate) fn append<E>(
         &self,
         batch: HeadBatch,
         wal_bytes: u64,
         log: impl FnOnce(u64) -> Result<(), E>,
+        settle: impl FnOnce(&HeadBatch, &Suspects) -> Settled,
     ) -> Result<Appended, E> {
         let rows = batch.batch.rows.len();
         let mut sealed = false;
@@ -123,8 +147,8 @@ impl Heads {
                 }
             }
         };
-        let pushed = match log(self.next.fetch_add(1, Ordering::Relaxed)) {
-            Ok(()) => self.push(batch, wal_bytes),
+        let pushed = match log(self.next_sequence()) {
+            Ok(()) => self.enter(batch, wal_bytes, settle),
             Err(e) => {
                 self.state.lock().open.claimed_rows -= rows;
                 return Err(e);
@@ -134,6 +158,11 @@ impl Heads {
         Ok(Appended {
             sealed: self.tidy(pushed) || sealed,
         })
+    }
+
+    /// Gives out a WAL sequence. Only within [`Self::append`], which holds the gate.
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.next.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Makes room for a batch in the open head, or says which head is in its way. The gate is held.
@@ -146,16 +175,41 @@ impl Heads {
         Ok(())
     }
 
-    /// Puts a logged batch in the open head.
-    fn push(&self, batch: HeadBatch, wal_bytes: u64) -> Pushed {
-        let bytes = batch.batch.memory_bytes();
-        self.held.fetch_add(bytes, Ordering::Relaxed);
-        let open = &mut self.state.lock().open;
-        open.rows += batch.batch.rows.len();
-        open.bytes += bytes;
+    /// Puts a logged batch in the open head, and takes out of sight what it supersedes: in one step for queries.
+    fn enter(&self, batch: HeadBatch, wal_bytes: u64, settle: impl FnOnce(&HeadBatch, &Suspects) -> Settled) -> Pushed {
+        let mut recent = self.entry.lock();
+        recent.make_room(|| self.head_stats().rows);
+        let suspects = recent.add(&batch.batch);
+        let settled = match suspects.spans.is_empty() {
+            true => Settled::default(),
+            false => settle(&batch, &suspects),
+        };
+        if let Some(joined) = &settled.joined {
+            // They are in a head now, however long ago their first records came.
+            recent.add(&joined.batch);
+        }
+        // No view has this revision before the batches are there.
+        let revision = self.state.lock().revision.next();
+        for (rows, row) in &settled.superseded {
+            rows.add(revision, [*row]);
+        }
+        let batches = [Some(batch), settled.joined].into_iter().flatten();
+        self.push(batches, wal_bytes + settled.wal_bytes, revision)
+    }
+
+    fn push(&self, batches: impl Iterator<Item = HeadBatch>, wal_bytes: u64, revision: Revision) -> Pushed {
+        let mut state = self.state.lock();
+        state.revision = revision;
+        let (open, mut chunk) = (&mut state.open, None);
+        for batch in batches {
+            let bytes = batch.batch.memory_bytes();
+            self.held.fetch_add(bytes, Ordering::Relaxed);
+            open.rows += batch.batch.rows.len();
+            open.bytes += bytes;
+            chunk = chunk.or(open.list.push(batch));
+        }
         open.wal_bytes += wal_bytes;
         open.since.get_or_insert_with(Instant::now);
-        let chunk = open.list.push(batch);
         let full = open.rows >= self.limits.rows || open.bytes >= self.limits.bytes;
         Pushed {
             head: open.number,
@@ -164,15 +218,24 @@ impl Heads {
         }
     }
 
+    /// Does something while no batch enters, so that no row is superseded. Whoever puts copies of rows in their place needs that: a row
+    /// that was superseded at that moment would be in sight again. Writers wait meanwhile.
+    pub(crate) fn between_entries(&self, work: impl FnOnce()) {
+        let _entry = self.entry.lock();
+        work();
+    }
+
     /// Seals a head that became full, or joins the small batches of a chunk that did. Says whether it sealed.
     fn tidy(&self, pushed: Pushed) -> bool {
         if pushed.full {
             return self.seal_number(pushed.head);
         }
-        if let Some((place, chunk)) = pushed.chunk
-            && let Some(joined) = join(&chunk)
-        {
-            self.replace(pushed.head, place, &chunk, joined);
+        if let Some((place, chunk)) = pushed.chunk {
+            self.between_entries(|| {
+                if let Some(joined) = join(&chunk) {
+                    self.replace(pushed.head, place, &chunk, joined);
+                }
+            });
         }
         false
     }
@@ -192,7 +255,13 @@ impl Heads {
     }
 
     /// Takes back a batch that the log holds from before a restart, in the order of sequences.
-    pub(crate) fn restore(&self, sequence: u64, batch: HeadBatch, wal_bytes: u64) {
+    pub(crate) fn restore(
+        &self,
+        sequence: u64,
+        batch: HeadBatch,
+        wal_bytes: u64,
+        settle: impl FnOnce(&HeadBatch, &Suspects) -> Settled,
+    ) {
         let rows = batch.batch.rows.len();
         self.continue_at(sequence);
         if let Err(full) = self.claim(rows) {
@@ -201,7 +270,7 @@ impl Heads {
             let _ = self.claim(rows);
         }
         self.continue_at(sequence + 1);
-        let pushed = self.push(batch, wal_bytes);
+        let pushed = self.enter(batch, wal_bytes, settle);
         self.tidy(pushed);
     }
 
@@ -284,6 +353,7 @@ impl Heads {
         View {
             heads: sealed.chain([state.open.list.clone()]).collect(),
             partitions: state.partitions.clone(),
+            revision: state.revision,
         }
     }
 
@@ -346,8 +416,15 @@ mod tests {
         }
     }
 
+    fn as_it_is(_: &HeadBatch, _: &Suspects) -> Settled {
+        Settled::default()
+    }
+
     fn append(heads: &Heads, rows: usize) -> bool {
-        heads.append(batch(rows), 7, |_| Ok::<_, ()>(())).unwrap().sealed
+        heads
+            .append(batch(rows), 7, |_| Ok::<_, ()>(()), as_it_is)
+            .unwrap()
+            .sealed
     }
 
     fn rows(view: &View) -> usize {
@@ -356,7 +433,7 @@ mod tests {
 
     #[test]
     fn a_head_is_sealed_before_it_would_be_too_full() {
-        let heads = Heads::new(1, LIMITS, BTreeMap::new());
+        let heads = Heads::new(1, LIMITS, 100, BTreeMap::new());
         assert!(!append(&heads, 4) && !append(&heads, 5));
         assert!(append(&heads, 2), "11 rows do not fit");
         assert_eq!(
@@ -375,8 +452,8 @@ mod tests {
 
     #[test]
     fn a_batch_that_is_not_logged_is_not_seen() {
-        let heads = Heads::new(1, LIMITS, BTreeMap::new());
-        assert_eq!(heads.append(batch(9), 1, Err), Err(1));
+        let heads = Heads::new(1, LIMITS, 100, BTreeMap::new());
+        assert_eq!(heads.append(batch(9), 1, Err, as_it_is), Err(1));
         assert_eq!(rows(&heads.view()), 0);
         assert!(!append(&heads, 9), "its rows were given back");
         assert_eq!(heads.seal(), Some(2));
@@ -386,7 +463,7 @@ mod tests {
 
     #[test]
     fn memory_seals_too() {
-        let heads = Heads::new(1, HeadLimits { rows: 1_000, bytes: 1 }, BTreeMap::new());
+        let heads = Heads::new(1, HeadLimits { rows: 1_000, bytes: 1 }, 100, BTreeMap::new());
         assert!(append(&heads, 1) && append(&heads, 1));
         assert!(heads.held_bytes() > 0);
         for _ in 0..2 {
@@ -399,9 +476,9 @@ mod tests {
 
     #[test]
     fn restored_batches_fill_heads_like_new_ones() {
-        let heads = Heads::new(1, LIMITS, BTreeMap::new());
+        let heads = Heads::new(1, LIMITS, 100, BTreeMap::new());
         for (sequence, size) in [(5, 6), (7, 6), (8, 4), (9, 1)] {
-            heads.restore(sequence, batch(size), 1);
+            heads.restore(sequence, batch(size), 1, as_it_is);
         }
         let mut sealed = Vec::new();
         heads.seal();
@@ -414,7 +491,7 @@ mod tests {
 
     #[test]
     fn heads_sealed_under_concurrent_appends_have_all_up_to_their_sequence() {
-        let heads = Heads::new(1, LIMITS, BTreeMap::new());
+        let heads = Heads::new(1, LIMITS, 100, BTreeMap::new());
         let logged = Mutex::new(Vec::new());
         std::thread::scope(|scope| {
             for _ in 0..4 {
@@ -424,7 +501,7 @@ mod tests {
                             logged.lock().push(sequence);
                             Ok::<_, ()>(())
                         };
-                        heads.append(batch(3), 1, log).unwrap();
+                        heads.append(batch(3), 1, log, as_it_is).unwrap();
                     }
                 });
             }

@@ -3,6 +3,7 @@
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::block::{BlockId, StoredBlock};
+use crate::engine::rows::{Revision, RowSet, SupersededRows};
 use crate::engine::store::disk::catalogue::Catalogue;
 use crate::engine::store::disk::partition::Partition;
 use common::ids::{Epoch, TenantId};
@@ -17,6 +18,7 @@ pub struct HeadBatch {
     /// Earliest and latest span start, in nanoseconds
     pub min_start: u64,
     pub max_start: u64,
+    pub superseded: Arc<SupersededRows>,
 }
 
 impl HeadBatch {
@@ -26,7 +28,23 @@ impl HeadBatch {
             batch: Arc::new(batch),
             min_start,
             max_start,
+            superseded: Arc::default(),
         }
+    }
+
+    /// The rows of several as one batch, superseded where they are. No row may be superseded meanwhile.
+    fn concat(heads: &[&Self]) -> Option<Self> {
+        let batches: Vec<_> = heads.iter().map(|head| head.batch.clone()).collect();
+        let (whole, mut first) = (Self::new(SpanBatch::concat(&batches)?), 0);
+        for head in heads {
+            let rows = head.batch.rows.len() as u32;
+            if let Some(superseded) = head.superseded.at(Revision::LATEST, rows) {
+                let moved = superseded.iter().map(|row| first + row);
+                whole.superseded.add(Revision::FIRST, moved);
+            }
+            first += rows;
+        }
+        Some(whole)
     }
 }
 
@@ -78,17 +96,14 @@ pub(crate) fn join(chunk: &[HeadBatch]) -> Option<Chunk> {
     if rows > chunk.len() * SMALL {
         return None;
     }
-    let mut origins: BTreeMap<(TenantId, Epoch), Vec<Arc<SpanBatch>>> = BTreeMap::new();
+    let mut origins: BTreeMap<(TenantId, Epoch), Vec<&HeadBatch>> = BTreeMap::new();
     for head in chunk {
         origins
             .entry((head.batch.tenant, head.batch.epoch))
             .or_default()
-            .push(head.batch.clone());
+            .push(head);
     }
-    origins
-        .values()
-        .map(|batches| SpanBatch::concat(batches).map(HeadBatch::new))
-        .collect()
+    origins.values().map(|heads| HeadBatch::concat(heads)).collect()
 }
 
 /// The blocks of one day.
@@ -118,16 +133,37 @@ impl PartitionView {
 /// The blocks of all days.
 pub(crate) type Partitions = BTreeMap<u32, Arc<PartitionView>>;
 
-/// All spans acknowledged before it was taken, each once: in a head batch or in a block (repeats of a span, by a client
-/// that sent it in two requests, excepted). To be held for as long as its blocks are read: what they need stays stored
-/// until then.
+/// All spans acknowledged before it was taken, each once in its epoch: in a head batch or in a block, among the rows that are not
+/// superseded. To be held for as long as its blocks are read: what they need stays stored until then.
 #[derive(Clone, Debug)]
 pub struct View {
     pub(crate) heads: Vec<HeadList>,
     pub(crate) partitions: Arc<Partitions>,
+    pub(crate) revision: Revision,
 }
 
 impl View {
+    /// The rows of a block that are not superseded; `None` where that is all.
+    pub fn current_rows_of_block(&self, block: &StoredBlock) -> Option<RowSet> {
+        Some(block.superseded.at(self.revision, block.summary.rows)?.others())
+    }
+
+    /// The same of a head batch.
+    pub fn current_rows_of_head(&self, head: &HeadBatch) -> Option<RowSet> {
+        let rows = head.batch.rows.len() as u32;
+        Some(head.superseded.at(self.revision, rows)?.others())
+    }
+
+    /// The blocks of the days that a range of time touches, and no heads.
+    pub(crate) fn of_days(&self, range: TimeRange) -> Self {
+        let days = self.partitions_within(range).map(|view| (view.day, view.clone()));
+        Self {
+            heads: Vec::new(),
+            partitions: Arc::new(days.collect()),
+            revision: self.revision,
+        }
+    }
+
     /// The batches that are not in blocks yet: of all tenants and days, in the order in which they came.
     pub fn batches(&self) -> impl Iterator<Item = &HeadBatch> {
         self.heads.iter().flat_map(HeadList::iter)
@@ -227,6 +263,7 @@ impl View {
         Self {
             heads: vec![list],
             partitions: Arc::new(days.into_iter().map(partition).collect()),
+            revision: Revision::FIRST,
         }
     }
 }

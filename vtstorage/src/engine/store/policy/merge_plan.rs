@@ -2,7 +2,8 @@
 //!
 //! Only blocks under half full are worth it. They are merged when so many of similar size have gathered that the result
 //! is of another order of size, so that a span is rewritten a few times in its life whatever the size of the flushes,
-//! or when together they make a block that is never merged again.
+//! or when together they make a block that is never merged again. A block of any size is written anew when many of its rows are
+//! superseded.
 
 use crate::engine::block::BlockId;
 use common::ids::Epoch;
@@ -18,7 +19,12 @@ pub(crate) struct Candidate {
     pub(crate) epoch: Epoch,
     /// [`weight`]
     pub(crate) weight: u32,
+    /// Which part of its rows is superseded, rounded up
+    pub(crate) superseded_percent: u32,
 }
+
+/// From so many superseded rows on a block is written anew, which then copies at most three rows for each that goes.
+const HOLLOW_PERCENT: u32 = 25;
 
 /// Bytes of chunks that make a block as full as a row does. Spans of usual size take about 30.
 const BYTES_PER_ROW: u32 = 32;
@@ -39,7 +45,7 @@ const CLASS: u32 = 4;
 pub(crate) enum Eagerness {
     /// What pays in the long run.
     Background,
-    /// Any two blocks under half full.
+    /// Any two blocks under half full, and any with a superseded row.
     Forced,
 }
 
@@ -54,10 +60,19 @@ pub(crate) fn plan(blocks: &[Candidate], max_weight: u32, eagerness: Eagerness) 
         };
         classes.entry((block.epoch, class)).or_default().push(*block);
     }
-    classes
+    let small = classes
         .into_values()
-        .flat_map(|class| groups(&class, max_weight, eagerness))
-        .collect()
+        .flat_map(|class| groups(&class, max_weight, eagerness));
+    let least = if eagerness == Eagerness::Forced {
+        1
+    } else {
+        HOLLOW_PERCENT
+    };
+    let hollow = blocks.iter().filter(|block| block.superseded_percent >= least);
+    disjoint(
+        small.chain(hollow.map(|block| vec![block.id])).collect(),
+        BTreeSet::new(),
+    )
 }
 
 /// Cuts blocks of one class into groups, oldest first.
@@ -124,6 +139,7 @@ mod tests {
             id: BlockId(id as u64),
             epoch: Epoch(0),
             weight: *rows,
+            superseded_percent: 0,
         };
         rows.iter().enumerate().map(block).collect()
     }
@@ -158,6 +174,14 @@ mod tests {
     }
 
     #[test]
+    fn a_block_with_many_superseded_rows_is_written_anew() {
+        let mut full = blocks(&[MAX, MAX, MAX]);
+        (full[0].superseded_percent, full[1].superseded_percent) = (1, 30);
+        assert_eq!(plan(&full, MAX, Eagerness::Background), [[BlockId(1)]]);
+        assert_eq!(plan(&full, MAX, Eagerness::Forced), [[BlockId(0)], [BlockId(1)]]);
+    }
+
+    #[test]
     fn large_spans_fill_a_block() {
         assert_eq!(weight(100, 31), 100);
         assert_eq!(weight(20_000, 4 << 20), 2 * MAX);
@@ -189,14 +213,14 @@ mod tests {
         fn a_day_of_flushes_stays_cheap(sizes in prop::collection::vec(1..20_000u32, 300)) {
             let (mut day, mut rewritten, mut next) = (Vec::new(), 0u64, 0);
             for rows in &sizes {
-                day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: *rows });
+                day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: *rows, superseded_percent: 0 });
                 next += 1;
                 while let Some(group) = plan(&day, MAX, Eagerness::Background).into_iter().next() {
                     let rows = day.iter().filter(|b| group.contains(&b.id)).map(|b| b.weight).sum::<u32>();
                     prop_assert!(rows <= MAX);
                     rewritten += u64::from(rows);
                     day.retain(|b| !group.contains(&b.id));
-                    day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: rows });
+                    day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: rows, superseded_percent: 0 });
                     next += 1;
                 }
             }

@@ -2,6 +2,7 @@
 
 use crate::engine::block::{BlockHeader, BlockId, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::rows::Revision;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::disk::catalogue::Catalogue;
 use crate::engine::store::disk::chunks::ChunkStore;
@@ -33,6 +34,16 @@ pub(super) fn load_partition(
         index_damage(rocks, damages, day, why)?;
         blocks.find(rocks, &partition)?;
     }
+    let superseded = rocks.scan(&partition.index, &[keys::SUPERSEDED], |key, value| {
+        // A record outlives its block if an earlier release has merged that.
+        match keys::superseded_block(key).and_then(|id| blocks.blocks.get(&id)) {
+            Some(block) => restore_superseded(block, value),
+            None => Ok(()),
+        }
+    });
+    if let Err(why) = superseded {
+        index_damage(rocks, damages, day, why)?;
+    }
     let named = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
         match (keys::name_of(key), keys::seen_of(value)) {
             (Some((tenant, service, name)), Some(seen)) => catalogue.restore(tenant, service, name, seen),
@@ -50,6 +61,13 @@ pub(super) fn load_partition(
         chunk_bytes: blocks.chunk_bytes,
         partition,
     })
+}
+
+fn restore_superseded(block: &StoredBlock, record: &[u8]) -> Result<(), StorageError> {
+    let rows = keys::superseded_of(record, block.summary.rows)?;
+    block.superseded.add(Revision::FIRST, rows.iter());
+    block.superseded.set_stored(&rows);
+    Ok(())
 }
 
 /// Notes that the files of a day's index cannot be read, if that is it.

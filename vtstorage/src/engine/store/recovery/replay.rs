@@ -7,6 +7,7 @@ use crate::engine::store::inner::StoreInner;
 use crate::engine::store::log::record::{self, Content};
 use crate::engine::store::log::slots::Slots;
 use crate::engine::store::memory::view::HeadBatch;
+use common::span::repeats::Sameness;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 
@@ -35,7 +36,9 @@ impl Replay<'_> {
             Ok(batch) => {
                 self.batches += 1;
                 self.spans += batch.batch.rows.len();
-                self.store.heads.restore(sequence, batch, record.len() as u64);
+                // Which rows it superseded is on the disk only once it is in a block: that is found out again.
+                let settle = |batch: &_, suspects: &_| self.store.settle(batch, suspects, Sameness::WithParts);
+                self.store.heads.restore(sequence, batch, record.len() as u64, settle);
                 Ok(())
             }
             // A later release can read it.

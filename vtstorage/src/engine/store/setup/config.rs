@@ -81,6 +81,11 @@ pub struct StorageConfig {
     #[arg(long = "storage.maxSeenRequests", default_value_t = 1_000_000)]
     pub storage_max_seen_requests: usize,
 
+    /// Number of recent spans to remember, in 7 bytes each, so that a span that comes again is noticed without reading the disk.
+    /// Spans that start as early as forgotten ones are looked up there, which is as exact and costs more CPU
+    #[arg(long = "storage.maxRecentSpans", default_value_t = 3_000_000)]
+    pub storage_max_recent_spans: usize,
+
     /// Number of days that spans can be written to at the same time
     #[arg(long = "storage.maxOpenPartitions", default_value_t = 8)]
     pub storage_max_open_partitions: usize,

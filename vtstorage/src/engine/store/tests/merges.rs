@@ -48,12 +48,13 @@ async fn small_flushes_become_few_blocks() {
 }
 
 #[tokio::test]
-async fn blocks_that_share_many_traces_are_joined_and_lose_repeated_spans() {
+async fn blocks_that_share_many_traces_are_joined() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
-    // A client that cuts its retry differently repeats spans.
-    for (first, count) in [(0, 100), (50, 100)] {
-        write(&engine, message("shop", spans(first, count, 5))).await.unwrap();
+    // The last two spans of each trace are late.
+    for is_late in [false, true] {
+        let some = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
+        write(&engine, message("shop", some)).await.unwrap();
         engine.force_flush().await.unwrap();
     }
     until_merged(&engine).await;

@@ -7,6 +7,7 @@ mod limits;
 mod logs;
 mod merges;
 mod partitions;
+mod repeats;
 mod replicas;
 
 use crate::engine::store::engine::Engine;

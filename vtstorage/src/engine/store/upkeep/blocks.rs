@@ -3,6 +3,7 @@
 
 use crate::engine::block::{Block, BlockId, EncodedBlock, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::rows::RowSet;
 use crate::engine::store::disk::blocks::{NewBlock, delete_chunks};
 use crate::engine::store::disk::catalogue::Catalogue;
 use crate::engine::store::disk::partition::{Partition, PartitionState};
@@ -79,6 +80,7 @@ impl StoreInner {
             chunks,
             traces,
             catalogue,
+            sources,
         } = block;
         let size = chunks.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
         let chunk_bytes = u32::try_from(size).unwrap_or(u32::MAX);
@@ -91,6 +93,8 @@ impl StoreInner {
             logged,
             traces,
             catalogue,
+            sources,
+            superseded: Arc::default(),
         });
         let family = self.rocks.family(&Partition::new(day).chunks)?;
         let mut mark = WriteBatch::default();
@@ -134,7 +138,25 @@ impl StoreInner {
         for (tenant, hash) in &block.traces {
             batch.put_cf(&index, keys::trace(*tenant, *hash, short), []);
         }
+        if let Some(rows) = block.superseded.unless_stored(block.header.rows) {
+            self.put_superseded(batch, block.day, block.id, &rows)?;
+            // If the commit fails, nobody ever sees the block.
+            block.superseded.set_stored(&rows);
+        }
         batch.delete_cf(&self.rocks.family(families::META)?, keys::unowned(block.day, block.id));
+        Ok(())
+    }
+
+    /// Adds to a commit which rows of a block are superseded.
+    pub(crate) fn put_superseded(
+        &self,
+        batch: &mut WriteBatch,
+        day: u32,
+        block: BlockId,
+        rows: &RowSet,
+    ) -> Result<(), StorageError> {
+        let index = self.rocks.family(&Partition::new(day).index)?;
+        batch.put_cf(&index, keys::superseded(block)?, keys::superseded_value(rows));
         Ok(())
     }
 
@@ -144,7 +166,8 @@ impl StoreInner {
             if let Some(view) = partitions.get_mut(&block.day) {
                 let view = Arc::make_mut(view);
                 let at = view.blocks.partition_point(|known| known.id < block.id);
-                let stored = StoredBlock::new(block.id, block.day, &block.header, self.chunks.clone());
+                let mut stored = StoredBlock::new(block.id, block.day, &block.header, self.chunks.clone());
+                stored.superseded = block.superseded.clone();
                 self.chunks.keep_header(block.id, block.header.clone());
                 view.chunk_bytes.insert(block.id, block.chunk_bytes);
                 view.blocks.insert(at, Arc::new(stored));

@@ -2,18 +2,16 @@
 //! each block with such rows is replaced by one without them, in one step, as a merge does. Running queries go on with
 //! the blocks that they see.
 
-use crate::engine::batch::SpanBatch;
-use crate::engine::block::{BlockRows, Caching, KeptRows, StoredBlock, encode};
+use super::sources::Sources;
+use crate::engine::block::{Caching, KeptRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use crate::engine::store::control::background;
-use crate::engine::store::disk::blocks::Traces;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::View;
 use common::cluster::{Extent, Slot, SlotSet};
 use common::date::Date;
 use common::ids::TenantId;
-use std::ops::Range;
 use std::sync::Arc;
 
 impl StoreInner {
@@ -38,8 +36,7 @@ impl StoreInner {
 pub(crate) fn rows_within(view: &View, extent: &Extent) -> Result<u64, StorageError> {
     let mut rows = 0;
     for block in view.blocks() {
-        let doomed = doomed(block, extent)?;
-        rows += doomed.iter().map(|part| u64::from(part.rows.count())).sum::<u64>();
+        rows += in_extent(block, extent)?.map_or(0, |within| u64::from(within.count()));
     }
     for head in view.batches() {
         let slots = extent.slots_at(head.batch.epoch);
@@ -58,88 +55,23 @@ fn in_heads(view: &View, extent: &Extent) -> bool {
     })
 }
 
-/// The rows of one tenant in a block that are to go.
-struct Doomed {
-    tenant: TenantId,
-    rows: RowSet,
-}
-
-/// What of a block is to go; nothing for most.
-fn doomed(block: &StoredBlock, extent: &Extent) -> Result<Vec<Doomed>, StorageError> {
+/// The rows of a block that lie in an extent; none for most.
+fn in_extent(block: &StoredBlock, extent: &Extent) -> Result<Option<RowSet>, StorageError> {
     let slots: SlotSet = extent.slots_at(block.epoch());
     if slots.is_empty() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     let block = block.open()?;
     let mut rows = block.rows(Caching::Skip);
-    let mut all = Vec::new();
+    let mut all = RowSet::empty(block.header.rows);
     for of_tenant in &block.header.tenants {
-        let tenant = TenantId(of_tenant.tenant);
-        let kept = match rows.slots_kept(tenant, extent.slots, &slots)? {
-            KeptRows::Nothing => continue,
-            KeptRows::Some(kept) => kept,
-            KeptRows::All => RowSet::of_range(
-                block.header.rows,
-                of_tenant.first_row..of_tenant.first_row + of_tenant.rows,
-            ),
-        };
-        all.push(Doomed { tenant, rows: kept });
-    }
-    Ok(all)
-}
-
-/// A block read to be replaced.
-struct Input {
-    block: Arc<StoredBlock>,
-    /// What stays of it
-    batches: Vec<Arc<SpanBatch>>,
-    /// Its index entries
-    traces: Traces,
-    dropped: u64,
-}
-
-impl Input {
-    fn read(block: Arc<StoredBlock>, doomed: &[Doomed]) -> Result<Self, StorageError> {
-        let open = block.open()?;
-        let mut rows = open.rows(Caching::Skip);
-        let (mut batches, mut traces, mut dropped) = (Vec::new(), Traces::new(), 0);
-        for of_tenant in &open.header.tenants {
-            let tenant = TenantId(of_tenant.tenant);
-            let all = of_tenant.first_row..of_tenant.first_row + of_tenant.rows;
-            let mut stay = RowSet::of_range(open.header.rows, all);
-            if let Some(doomed) = doomed.iter().find(|doomed| doomed.tenant == tenant) {
-                stay.subtract(&doomed.rows);
-                dropped += u64::from(doomed.rows.count());
-                // Only for their index entries.
-                traces.extend(hashes(&read(&mut rows, &doomed.rows)?));
-            }
-            if !stay.is_empty() {
-                let batch = read(&mut rows, &stay)?;
-                traces.extend(hashes(&batch));
-                batches.push(Arc::new(batch));
-            }
+        match rows.slots_kept(TenantId(of_tenant.tenant), extent.slots, &slots)? {
+            KeptRows::Nothing => {}
+            KeptRows::Some(kept) => all.union(&kept),
+            KeptRows::All => all.insert_range(of_tenant.first_row..of_tenant.first_row + of_tenant.rows),
         }
-        drop(rows);
-        traces.sort_unstable();
-        traces.dedup();
-        // The stored header goes with the commit; queries with older views go on reading the block.
-        block.hold(open.header);
-        Ok(Self {
-            block,
-            batches,
-            traces,
-            dropped,
-        })
     }
-}
-
-fn read(rows: &mut BlockRows<'_>, wanted: &RowSet) -> Result<SpanBatch, StorageError> {
-    let ranges: Vec<Range<u32>> = wanted.ranges();
-    rows.read_rows(&ranges)
-}
-
-fn hashes(batch: &SpanBatch) -> impl Iterator<Item = (TenantId, u64)> + '_ {
-    batch.rows.iter().map(|row| (batch.tenant, row.hash))
+    Ok(Some(all).filter(|all| !all.is_empty()))
 }
 
 impl StoreInner {
@@ -150,10 +82,9 @@ impl StoreInner {
             let mut clean = true;
             for block in self.heads.view().blocks() {
                 self.ensure_open()?;
-                let doomed = doomed(block, extent).inspect_err(|e| self.damages.unreadable(block, e))?;
-                if !doomed.is_empty() {
+                if let Some(rows) = in_extent(block, extent).inspect_err(|e| self.damages.unreadable(block, e))? {
                     clean = false;
-                    dropped += self.replace_without(block.clone(), &doomed)?;
+                    dropped += self.replace_without(block.clone(), &rows)?;
                 }
             }
             if clean {
@@ -164,17 +95,12 @@ impl StoreInner {
     }
 
     /// Replaces a block, unless a merge has meanwhile. Gives the number of rows that are gone.
-    fn replace_without(&self, block: Arc<StoredBlock>, doomed: &[Doomed]) -> Result<u64, StorageError> {
-        let Input {
-            block,
-            batches,
-            traces,
-            dropped,
-        } = Input::read(block.clone(), doomed).inspect_err(|e| self.damages.unreadable(&block, e))?;
-        let blocks = encode(&batches, &self.block_options())?;
-        drop(batches);
-        let (day, id) = (block.day, block.id);
-        let replaced = self.replace_blocks(day, &[(block, traces)], blocks)?;
+    fn replace_without(&self, block: Arc<StoredBlock>, rows: &RowSet) -> Result<u64, StorageError> {
+        let mut sources = Sources::default();
+        let traces = sources.add_block(&block, Some(rows));
+        let traces = traces.inspect_err(|e| self.damages.unreadable(&block, e))?;
+        let (day, id, dropped) = (block.day, block.id, u64::from(rows.count()));
+        let replaced = self.replace_blocks(day, &[(block, traces)], sources)?;
         tracing::debug!(day = %Date(day), block = id.0, dropped, replaced, "dropped rows of a block");
         Ok(if replaced { dropped } else { 0 })
     }

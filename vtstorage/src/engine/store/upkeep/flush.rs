@@ -1,7 +1,8 @@
 //! Sealed heads become blocks: encode, write the chunks, commit (headers, index, catalogue, the end of the log) in one
 //! WriteBatch, then swap what queries see.
 
-use crate::engine::block::{EncodedBlock, encode};
+use super::sources::{Lineage, Sources};
+use crate::engine::block::EncodedBlock;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::disk::blocks::NewBlock;
@@ -79,7 +80,7 @@ impl StoreInner {
     pub(crate) fn flush_head(&self, head: &SealedHead) -> Result<(), StorageError> {
         self.hit(Failpoint::FlushSealed)?;
         // Most of the CPU goes here: merges and the dropping of days need not wait for it.
-        let (blocks, expired) = self.encode_head(head)?;
+        let (blocks, lineage, expired) = self.encode_head(head)?;
         // Held from the copy of the partitions until queries see the changed copy. In between, a merge would be undone by it, or
         // the day could be dropped that the chunks are written to.
         let commit = self.commit.lock();
@@ -98,7 +99,11 @@ impl StoreInner {
         }
         self.add_blocks(&mut partitions, &new);
         // One step for queries: they see each span once, in the head or in a block.
-        self.heads.install(partitions, Some(head));
+        self.heads.between_entries(|| {
+            // What superseded these rows is in a later head, whose commit notes them.
+            lineage.hand_on(&new);
+            self.heads.install(partitions, Some(head));
+        });
         // Whoever waits for `status` may need the lock next.
         drop(commit);
         self.counters.flushes.increment();
@@ -112,13 +117,14 @@ impl StoreInner {
 
     /// The blocks of a head, and the number of spans that are in none because they have grown too old on the way here, during a
     /// long stop above all.
-    fn encode_head(&self, head: &SealedHead) -> Result<(Vec<EncodedBlock>, u64), StorageError> {
-        let batches = head.list.iter().map(|b| b.batch.clone()).collect::<Vec<_>>();
-        let blocks = encode(&batches, &self.block_options())?;
+    fn encode_head(&self, head: &SealedHead) -> Result<(Vec<EncodedBlock>, Lineage, u64), StorageError> {
+        let mut sources = Sources::default();
+        head.list.iter().for_each(|batch| sources.add_head(batch));
+        let (blocks, lineage) = sources.encode(&self.block_options())?;
         let first = self.window().first_day;
         let (kept, expired): (Vec<_>, Vec<_>) = blocks.into_iter().partition(|block| block.day >= first);
         let expired_rows = expired.iter().map(|block| u64::from(block.header.rows)).sum();
-        Ok((kept, expired_rows))
+        Ok((kept, lineage, expired_rows))
     }
 
     /// Writes the chunks of blocks; so many partitions at a time that their memtables stay within bounds. The blocks
@@ -189,8 +195,24 @@ impl StoreInner {
             keys::sequence(self.next_block.load(Ordering::Relaxed)),
         );
         batch.delete_range_cf(&wal, keys::sequence(flushed + 1), keys::sequence(head.upto + 1));
-        self.rocks.write(batch)?;
+        self.write_with_superseded(batch, partitions)?;
         Ok(changes)
+    }
+
+    /// Writes a commit that ends the log, with the rows of blocks that were superseded since the last one: until now a replay would have
+    /// found them.
+    fn write_with_superseded(&self, mut batch: WriteBatch, partitions: &Partitions) -> Result<(), StorageError> {
+        let blocks = partitions.values().flat_map(|view| &view.blocks);
+        let changed = blocks.filter_map(|block| Some((block, block.superseded.unless_stored(block.summary.rows)?)));
+        let changed: Vec<_> = changed.collect();
+        for (block, rows) in &changed {
+            self.put_superseded(&mut batch, block.day, block.id, rows)?;
+        }
+        self.rocks.write(batch)?;
+        changed
+            .iter()
+            .for_each(|(block, rows)| block.superseded.set_stored(rows));
+        Ok(())
     }
 
     fn put_names(&self, batch: &mut WriteBatch, index: &str, change: &CatalogueChange) -> Result<(), StorageError> {

@@ -81,7 +81,9 @@ impl StoreInner {
         EngineStats {
             partitions: partitions.len(),
             blocks: blocks().count(),
-            rows: blocks().map(|block| u64::from(block.summary.rows)).sum(),
+            rows: blocks()
+                .map(|block| u64::from(block.summary.rows) - block.superseded.len() as u64)
+                .sum(),
             head_rows: heads.rows,
             head_bytes: heads.bytes,
             wal_bytes: heads.wal_bytes,

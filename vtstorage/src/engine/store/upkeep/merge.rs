@@ -1,12 +1,11 @@
 //! Merging blocks in the background: one thread, one group of blocks at a time. A merge reads its inputs, encodes them
-//! anew, which drops repeated spans, writes the result and commits it together with the end of its inputs.
+//! anew without their superseded rows, writes the result and commits it together with the end of its inputs.
 
-use crate::engine::batch::SpanBatch;
-use crate::engine::block::{BlockHeader, BlockId, StoredBlock, encode};
+use super::sources::Sources;
+use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background;
 use crate::engine::store::control::merges::{MergeTask, forced_tasks};
-use crate::engine::store::disk::blocks::Traces;
 use crate::engine::store::disk::families;
 use crate::engine::store::disk::partition::Partition;
 use crate::engine::store::inner::StoreInner;
@@ -111,52 +110,16 @@ impl StoreInner {
             return Ok(());
         };
         drop(partitions);
-        let inputs = inputs.into_iter().map(Input::read).collect::<Result<Vec<_>, _>>()?;
-        let rows = inputs.iter().map(|input| u64::from(input.block.summary.rows)).sum();
-        let (inputs, batches): (Vec<_>, Vec<_>) = inputs.into_iter().map(Input::split).unzip();
-        let blocks = encode(&batches.concat(), &self.block_options())?;
-        drop(batches);
-
-        if !self.replace_blocks(task.day, &inputs, blocks)? {
+        let rows = inputs.iter().map(|block| u64::from(block.summary.rows)).sum();
+        let mut sources = Sources::default();
+        let read = |block: Arc<StoredBlock>| sources.add_block(&block, None).map(|traces| (block, traces));
+        let inputs = inputs.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        if !self.replace_blocks(task.day, &inputs, sources)? {
             return Ok(());
         }
         self.counters.merges.increment();
         self.counters.merged_rows.add(rows);
         tracing::debug!(day = %Date(task.day), inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
         Ok(())
-    }
-}
-
-/// A block read for a merge.
-struct Input {
-    block: Arc<StoredBlock>,
-    header: Arc<BlockHeader>,
-    batches: Vec<Arc<SpanBatch>>,
-    /// Its index entries
-    traces: Traces,
-}
-
-impl Input {
-    fn read(block: Arc<StoredBlock>) -> Result<Self, StorageError> {
-        let open = block.open()?;
-        let batches = open.to_batches()?.into_iter().map(Arc::new).collect::<Vec<_>>();
-        let of_batch = |batch: &Arc<SpanBatch>| {
-            let tenant = batch.tenant;
-            batch.rows.iter().map(move |row| (tenant, row.hash)).collect::<Vec<_>>()
-        };
-        let mut traces = batches.iter().flat_map(of_batch).collect::<Vec<_>>();
-        traces.dedup();
-        Ok(Self {
-            block,
-            header: open.header,
-            batches,
-            traces,
-        })
-    }
-
-    fn split(self) -> ((Arc<StoredBlock>, Traces), Vec<Arc<SpanBatch>>) {
-        // The stored header goes with the commit; queries with older views go on reading the block.
-        self.block.hold(self.header);
-        ((self.block, self.traces), self.batches)
     }
 }

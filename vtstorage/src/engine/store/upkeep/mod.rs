@@ -23,3 +23,4 @@ mod merge;
 mod replace;
 mod retention;
 mod retention_record;
+mod sources;

@@ -1,7 +1,8 @@
 //! Putting blocks in the place of others, in one step for the disk and in one for queries: for merges, and where some rows
 //! of a block are dropped.
 
-use crate::engine::block::{BlockId, EncodedBlock, StoredBlock};
+use super::sources::Sources;
+use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::blocks::{NewBlock, Traces};
 use crate::engine::store::disk::partition::Partition;
@@ -13,13 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl StoreInner {
-    /// Puts blocks in the place of others of a day, in one step. False if these are no longer there.
+    /// Encodes what was read of some blocks of a day, and puts it in their place in one step. False if these are no longer there.
     pub(super) fn replace_blocks(
         &self,
         day: u32,
         inputs: &[(Arc<StoredBlock>, Traces)],
-        blocks: Vec<EncodedBlock>,
+        sources: Sources,
     ) -> Result<bool, StorageError> {
+        let (blocks, lineage) = sources.encode(&self.block_options())?;
         // The inputs were read and encoded without the lock, so that flushes went on. Whether they are still there shows now.
         let commit = self.commit.lock();
         let mut partitions = (*self.heads.partitions()).clone();
@@ -34,6 +36,8 @@ impl StoreInner {
             .into_iter()
             .try_for_each(|block| self.write_block(block, &mut new))
             .and_then(|()| self.keep_chunks(&new));
+        // A flush may have noted superseded rows of the inputs meanwhile, and ended the log behind what superseded them.
+        lineage.hand_on(&new);
         let committed = written.and_then(|()| self.commit_merge(inputs, &new));
         committed.inspect_err(|e| self.give_up(&new, e))?;
         self.hit(Failpoint::MergeCommitted)?;
@@ -42,7 +46,10 @@ impl StoreInner {
         view.blocks.retain(|block| !is_input(&block.id));
         view.chunk_bytes.retain(|id, _| !is_input(id));
         self.add_blocks(&mut partitions, &new);
-        self.heads.install(partitions, None);
+        self.heads.between_entries(|| {
+            lineage.hand_on(&new);
+            self.heads.install(partitions, None);
+        });
         drop(commit);
         self.warm(&new);
         Ok(true)
@@ -60,6 +67,9 @@ impl StoreInner {
             let index = self.rocks.family(&Partition::new(input.day).index)?;
             let short = keys::short(input.id)?;
             batch.delete_cf(&index, keys::header(input.id)?);
+            if !input.superseded.is_empty() {
+                batch.delete_cf(&index, keys::superseded(input.id)?);
+            }
             for (tenant, hash) in traces {
                 batch.delete_cf(&index, keys::trace(*tenant, *hash, short));
             }

@@ -1,16 +1,19 @@
 //! Taking a batch: refuse, wait for room, decode, log, make visible, acknowledge. Nothing that cannot be decoded enters
 //! the log.
 
+use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::log::dedup::{Claim, Ticket};
 use crate::engine::store::log::record::WalHeader;
+use crate::engine::store::memory::heads::Settled;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::setup::failpoint::Failpoint;
 use common::contract::{BatchWrite, WriteError};
-use common::ids::Epoch;
+use common::ids::{Epoch, RequestId};
+use common::span::repeats::Sameness;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 use std::sync::Arc;
@@ -166,7 +169,13 @@ impl StoreInner {
             received: now,
         };
         let record = self.packer.pack(&header, &decoded.batch)?;
-        Ok(Some(self.log_record(decoded, &record, now, ticket)?))
+        Ok(Some(self.log_record(
+            decoded,
+            &record,
+            now,
+            ticket,
+            Sameness::WithParts,
+        )?))
     }
 
     /// Logs a batch, as this record, and makes it visible.
@@ -176,12 +185,13 @@ impl StoreInner {
         record: &[u8],
         now: UnixNanos,
         ticket: &Ticket,
+        sameness: Sameness,
     ) -> Result<Logged, StorageError> {
         self.hit(Failpoint::BeforeWal)?;
         let bucket = ticket.bucket(now);
-        let appended = self.heads.append(batch, record.len() as u64, |sequence| {
-            self.put(sequence, record, bucket, ticket)
-        })?;
+        let log = |sequence| self.put(sequence, record, bucket, ticket);
+        let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), now);
+        let appended = self.heads.append(batch, record.len() as u64, log, settle)?;
         if appended.sealed {
             self.flushes.signal.raise();
         }
@@ -189,6 +199,40 @@ impl StoreInner {
             bucket,
             ticket: self.syncer.written(),
         })
+    }
+
+    /// Logs joined spans before their records are superseded: a flush or a merge may drop these at once, and a replay could not join
+    /// them again. Where the log fails, all records stay in sight; the batch is logged, and its sender must not be told otherwise.
+    fn logged(&self, mut settled: Settled, now: UnixNanos) -> Settled {
+        match settled
+            .joined
+            .as_ref()
+            .map(|joined| self.put_joined(&joined.batch, now))
+        {
+            None => {}
+            Some(Ok(bytes)) => settled.wal_bytes = bytes,
+            Some(Err(error)) => {
+                tracing::warn!(%error, "cannot store spans that came in parts as one; each part counts");
+                return Settled::default();
+            }
+        }
+        self.counters.repeated_spans.add(settled.repeats);
+        settled
+    }
+
+    /// Gives the bytes of the record.
+    fn put_joined(&self, joined: &SpanBatch, now: UnixNanos) -> Result<u64, StorageError> {
+        let header = WalHeader {
+            tenant: joined.tenant,
+            epoch: joined.epoch,
+            request: RequestId::default(),
+            received: now,
+        };
+        let record = self.packer.pack(&header, joined)?;
+        let (mut batch, key) = (WriteBatch::default(), keys::sequence(self.heads.next_sequence()));
+        batch.put_cf(&self.rocks.family(families::WAL)?, key, &record);
+        self.rocks.write(batch)?;
+        Ok(record.len() as u64)
     }
 
     /// Writes a record to the log, and its requests as seen.

@@ -2,7 +2,7 @@
 //!
 //! The order of the steps is what makes a write safe: its request ids are claimed, so that a repeat waits; it is decoded, so
 //! that nothing unreadable enters the log; one commit writes the record and the ids to the log; its spans enter the open
-//! head; then it is acknowledged. A client that is gone does not stop it half way.
+//! head, where they supersede earlier records; then it is acknowledged. A client that is gone does not stop it half way.
 //!
 //! # Locks
 //! Never `commit`, which may be held for seconds. The gate of the heads is shared while the log is written.

@@ -17,6 +17,7 @@ use common::contract::WriteError;
 use common::date::Date;
 use common::ids::RequestId;
 use common::otlp::write::MessageWriter;
+use common::span::repeats::Sameness;
 use common::time::UnixNanos;
 use std::sync::Arc;
 
@@ -39,6 +40,7 @@ impl StoreInner {
         write: ReplicaWrite,
         slots: u16,
         placement: &Placement,
+        sameness: Sameness,
     ) -> Result<(), WriteError> {
         check(&write)?;
         let ticket = loop {
@@ -54,16 +56,22 @@ impl StoreInner {
         };
         self.wait_for_room().await?;
         // A task of its own: a caller that goes away must not leave stored spans behind whose requests are not known.
-        let stored = tokio::spawn(self.clone().store_replica(write, ticket, slots)).await;
+        let stored = tokio::spawn(self.clone().store_replica(write, ticket, slots, sameness)).await;
         stored.map_err(|e| WriteError::Storage(e.to_string()))?
     }
 
-    async fn store_replica(self: Arc<Self>, write: ReplicaWrite, ticket: Ticket, slots: u16) -> Result<(), WriteError> {
+    async fn store_replica(
+        self: Arc<Self>,
+        write: ReplicaWrite,
+        ticket: Ticket,
+        slots: u16,
+        sameness: Sameness,
+    ) -> Result<(), WriteError> {
         let permit = self.ingest.clone().acquire_owned().await;
         let permit = permit.map_err(|_| StorageError::Closed)?;
         let inner = self.clone();
         let work = tokio::task::spawn_blocking(move || {
-            let logged = inner.log_replica(&write, &ticket, slots);
+            let logged = inner.log_replica(&write, &ticket, slots, sameness);
             drop(permit);
             (logged, ticket)
         });
@@ -77,13 +85,25 @@ impl StoreInner {
     }
 
     /// Logs what is granted of a message and makes it visible. `None` where that is no span that is kept.
-    fn log_replica(&self, write: &ReplicaWrite, ticket: &Ticket, slots: u16) -> Result<Option<Logged>, WriteError> {
+    fn log_replica(
+        &self,
+        write: &ReplicaWrite,
+        ticket: &Ticket,
+        slots: u16,
+        sameness: Sameness,
+    ) -> Result<Option<Logged>, WriteError> {
         let taken = self.unpacked(write, |otlp| self.take(write, otlp, ticket, slots))??;
         let now = (self.environment.now)();
         if !self.is_kept(&taken.batch, now)? {
             return Ok(None);
         }
-        Ok(Some(self.log_record(taken.batch, &taken.record, now, ticket)?))
+        Ok(Some(self.log_record(
+            taken.batch,
+            &taken.record,
+            now,
+            ticket,
+            sameness,
+        )?))
     }
 
     fn unpacked<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {

@@ -105,6 +105,7 @@ impl<'q> Whole<'q> {
             first.extend(found.first());
             found.iter().for_each(|row| want.insert(*row));
         }
+        rows.keep_within(&mut want);
         self.add(rows, &want)?;
         Ok(first)
     }
@@ -252,7 +253,11 @@ fn with_outer_parents(query: &Arc<Query>) -> Result<HashSet<TraceId>, StorageErr
         let Some(block) = blocks.get(part) else {
             return Ok(ControlFlow::Break(()));
         };
-        let traces = shared.read_block(block, |rows| outer_parents_of(&shared, rows))?;
+        let mut traces = shared.read_block(block, |rows| outer_parents_of(&shared, rows))?;
+        if let Some(current) = shared.view.current_rows_of_block(block) {
+            // The spans of superseded rows lie elsewhere, too.
+            traces.extend(shared.read_block(block, |rows| traces_of(&shared, rows, current.others()))?);
+        }
         let mut all = all.lock();
         let known = all.len();
         all.extend(traces);
@@ -268,11 +273,14 @@ fn outer_parents_of(query: &Query, rows: &mut BlockRows<'_>) -> Result<Vec<Trace
     let Some(outer) = rows.with_outer_parents()? else {
         return Ok(Vec::new());
     };
-    let mut want = RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant()));
-    want.intersect(outer.rows());
-    if let Some(within) = rows.within() {
-        want.intersect(within);
-    }
+    let mut want = outer.rows().clone();
+    rows.keep_within(&mut want);
+    traces_of(query, rows, want)
+}
+
+/// The traces of those of some rows that are the tenant's.
+fn traces_of(query: &Query, rows: &mut BlockRows<'_>, mut want: RowSet) -> Result<Vec<TraceId>, StorageError> {
+    want.intersect(&RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant())));
     let members = Members::new(&want);
     let mut traces = Vec::new();
     if let Some(Loaded {
