@@ -232,6 +232,10 @@ fn a_cluster_opens_them() {
     for release in releases() {
         let data = unpack(&release.join("cluster.tar.zst"));
         let cluster = layout(data.path()).start();
+        // Until then answers say that they are partial: the select node may not have heard of the new addresses, or of the lifted mark.
+        cluster.wait_in_sync();
+        let is_whole = || !cluster.select[0].is_partial("/select/jaeger/api/services");
+        cluster.wait("the select node reaches all spans", is_whole);
         check(&cluster.select[0], &release.join("cluster.json.zst"));
         cluster.wait_for_equal_digests();
     }
