@@ -29,11 +29,8 @@ const ROOMS: &[(&str, &str)] = &[
         "ids text reload calendar < contract otlp query span time value wire < cluster|memory|schedule < \
          config telemetry tls < tenancy < access < http rpc < process|running",
     ),
-    (
-        "common/src/cluster",
-        "level < duty node < state < command event refused < apply_days apply_duty apply_marks apply_transfers < \
-         apply_lost apply_settings < apply",
-    ),
+    ("common/src/cluster", "ids lease slots < state < calls < apply|place|plan"),
+    ("common/src/cluster/apply", "days duty marks transfers < lost settings"),
     (
         "common/src/query",
         "chars|regexp|scalar < natural_order|text_filter < states < groups",

@@ -286,7 +286,7 @@ impl StorageNode for LocalNode {
         let pass = self.cluster.admit_hint(target, generation).await?;
         let state = self.state()?;
         // Only now, as the state has the mark: if that was made after the epoch was sealed, the state has the seal, too. So nobody keeps a
-        // span that the source of a transfer lacks (see the head of `common/src/cluster/apply_transfers.rs`).
+        // span that the source of a transfer lacks (see the head of `common/src/cluster/apply/transfers.rs`).
         if write.epoch <= state.sealed {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }

@@ -1,6 +1,7 @@
 //! Which nodes shall own which slots: pure. The result is stored in the state, so that nodes of different versions need
 //! not agree on how it was found.
 
+pub(super) mod ring;
 mod room;
 mod table;
 #[cfg(test)]
