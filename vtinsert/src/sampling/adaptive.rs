@@ -8,7 +8,7 @@
 //! In a cluster each insert node adds what the others have counted. As all calculate from the same numbers, they come to the same
 //! probabilities.
 
-use super::others::{SeenOperation, SeenService};
+use super::peer_counts::{SeenOperation, SeenService};
 use super::roots::{Root, Sampler};
 use common::config::Period;
 use common::ids::TenantId;

@@ -4,8 +4,8 @@
 mod adaptive;
 mod answer;
 mod file;
-mod kept;
-mod others;
+mod probabilities_file;
+mod peer_counts;
 mod roots;
 mod server;
 

@@ -3,8 +3,8 @@
 use super::adaptive::{Rates, SavedProbability, Service};
 use super::answer::{Answer, Parameters};
 use super::file::{SamplingFileError, Strategies};
-use super::kept;
-use super::others::{Others, Report};
+use super::probabilities_file;
+use super::peer_counts::{Others, Report};
 use super::roots::roots;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
@@ -59,7 +59,7 @@ impl Sampling {
             strategies: Reloaded::watch("sampling strategies", vec![path.clone()], move || {
                 Strategies::read(&path)
             })?,
-            rates: Arc::new(Mutex::new(Rates::restored(kept.map(kept::read).unwrap_or_default()))),
+            rates: Arc::new(Mutex::new(Rates::restored(kept.map(probabilities_file::read).unwrap_or_default()))),
         };
         tokio::spawn(
             sampling
@@ -138,7 +138,7 @@ impl Sampling {
             let kept = self.calculate(length.as_secs_f64());
             if let Some(path) = keep_in.clone() {
                 // Failures are logged there.
-                let _ = tokio::task::spawn_blocking(move || kept::write(&path, &kept)).await;
+                let _ = tokio::task::spawn_blocking(move || probabilities_file::write(&path, &kept)).await;
             }
         }
     }

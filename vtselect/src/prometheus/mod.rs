@@ -7,7 +7,7 @@
 //! Beyond what counters can tell: numbers are those of the spans that started in a window, quantiles are those of the durations
 //! themselves, and any attribute is a label.
 
-mod asking;
+mod session;
 mod compute;
 mod error;
 mod handlers;
@@ -15,24 +15,24 @@ mod label;
 mod lower;
 mod metric;
 mod narrow;
-mod node;
+mod program;
 mod read;
 mod request;
 mod response;
 mod selection;
 mod selector;
 mod series;
-mod slowest;
+mod exemplars;
 #[cfg(test)]
 mod tests;
-mod together;
+mod shared_plans;
 pub(crate) mod write;
 
 use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::get;
 use std::sync::Arc;
-use together::Together;
+use shared_plans::Together;
 
 /// The path below which the API lies.
 pub(crate) const BASE: &str = "/select/prometheus";

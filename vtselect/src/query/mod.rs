@@ -6,14 +6,14 @@ pub mod cluster;
 pub mod differences;
 mod language;
 mod partial;
-mod places;
+mod admission;
 mod ranked;
 mod runner;
-mod status;
+mod failure;
 pub mod windows;
 
 pub use language::Language;
 pub use partial::{AllowPartial, Reading, asked_for_partial};
-pub use places::Turn;
+pub use admission::Turn;
 pub use runner::{Asked, QueryRunner, Running, Whole};
-pub use status::{grpc_status, http_status, retry_after};
+pub use failure::{grpc_status, http_status, retry_after};

@@ -1,6 +1,6 @@
 //! One query from the gate to its whole answer.
 
-use super::places::{Places, Turn};
+use super::admission::{Places, Turn};
 use super::{AllowPartial, Reading};
 use crate::SelectConfig;
 use common::contract::{AnswerStream, QueryContext, QueryError, SharedMemory, SpanSource, WaitFor, collect};

@@ -1,7 +1,7 @@
 //! Structure across traces: `{A} <<- {B}` are the spans B that link to an A, `{A} ->> {B}` those that an A links to. A store judges one
 //! trace at a time. So the left side is looked up first, and becomes a condition on ids.
 
-use super::asking::Asking;
+use super::session::Asking;
 use super::error::{ApiError, quoted};
 use super::plan::Search;
 use super::traceql::ast::{

@@ -4,7 +4,7 @@
 //! Beyond Tempo: the newest traces come first, ids are given in full, numbers compare whatever their type, and a query may ask
 //! for a span's parent, compare the numbers of two queries, and follow links. What is not served yet says so.
 
-mod asking;
+mod session;
 mod columns;
 mod error;
 mod handlers;

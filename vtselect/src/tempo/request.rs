@@ -2,7 +2,7 @@
 //! parameters.
 
 use super::TempoApi;
-use super::asking::Asking;
+use super::session::Asking;
 use super::error::ApiError;
 use super::traceql::ast::Query;
 use super::traceql::parse;

@@ -2,7 +2,7 @@
 //! answer before the rest has been read.
 
 use super::TempoApi;
-use super::asking::Asking;
+use super::session::Asking;
 use super::columns;
 use super::error::ApiError;
 use super::links;

@@ -1,7 +1,7 @@
 //! Long answers, as bytes. They are written piece by piece, so that others go on in between, and a call whose client has gone ends. Their
 //! memory is that of the call.
 
-use super::asking::Asking;
+use super::session::Asking;
 use crate::http::mark_partial;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};

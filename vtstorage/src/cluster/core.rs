@@ -8,8 +8,8 @@ use super::lease::{Grantor, LiveNodes, ReadLease};
 use super::peer::{Introduction, Peers};
 use super::propose::Proposer;
 use super::raft::Consensus;
-use super::rival::Rival;
-use super::whereabouts::Whereabouts;
+use super::split_recovery::Rival;
+use super::moved_members::Whereabouts;
 use super::witnesses::{Remembered, Witnesses};
 use common::cluster::{
     AskedLimit, ClusterId, ClusterState, DiskLimit, GivenFlags, Incarnation, Member, MemberState, MoveLimits,

@@ -103,7 +103,7 @@ impl Identity {
         self.record.lock().cluster
     }
 
-    /// The id that messages of the consensus must have: there may be voters of an earlier one. See [`super::anew`].
+    /// The id that messages of the consensus must have: there may be voters of an earlier one. See [`super::forced_recovery`].
     pub(crate) fn consensus(&self) -> Option<ClusterId> {
         self.who().consensus
     }

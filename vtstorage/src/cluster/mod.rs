@@ -2,7 +2,7 @@
 //! answer reads, and how marks are lifted. It knows nothing of spans, and outside of [`grpc`]
 //! nothing of sockets: other nodes are [`Peer`]s.
 
-mod anew;
+mod forced_recovery;
 mod boot_instant;
 mod config;
 mod core;
@@ -26,13 +26,13 @@ mod recall;
 mod reconcilers;
 mod restore;
 mod reunion;
-mod rival;
+mod split_recovery;
 mod shortening;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod whereabouts;
+mod moved_members;
 mod witnesses;
 
 pub use self::core::{About, LocalStore, MoveConfig};

@@ -2,9 +2,9 @@
 //! were only cut off, and both parts have gone on. Once they reach each other, the part that was begun anew gives way: each of its nodes
 //! goes back to the consensus that it had before, as if it had been away since, and has the cluster take in what was stored meanwhile.
 //!
-//! As in [`super::anew`], what a node keeps of the consensus is changed when it is started again.
+//! As in [`super::forced_recovery`], what a node keeps of the consensus is changed when it is started again.
 
-use super::anew::{follows, next};
+use super::forced_recovery::{follows, next};
 use super::boot_instant::BootInstant;
 use super::core::Core;
 use super::disk::{Batch, Family, MetaDisk};

@@ -7,7 +7,7 @@ mod copies;
 mod effect;
 mod epochs;
 mod gauges;
-mod heirs;
+mod hint_recipients;
 mod in_sync;
 mod internal;
 mod local;
@@ -24,7 +24,7 @@ mod trouble;
 mod waiting;
 
 pub use config::{StorageNodeConfig, command};
-pub use heirs::recipients;
+pub use hint_recipients::recipients;
 pub use internal::{INTERNAL_REQUIRED_RIGHTS, internal_router};
 pub use local::LocalNode;
 pub use ready::follow_disk;

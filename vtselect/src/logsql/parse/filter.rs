@@ -4,7 +4,7 @@ use super::super::ast::{FieldTest, Filter};
 use super::cursor::{Cursor, NAME_END, PHRASE_END};
 use super::lexer::TokenKind;
 use super::row_kind::RowKind;
-use super::{Result, filters, is_pipe_word, is_stats_word, slips, stream, time_filter};
+use super::{Result, filters, is_pipe_word, is_stats_word, stream, time_filter, typos};
 
 /// Tokens after which a parenthesis needs no space in front.
 const BEFORE_PAREN: [&str; 6] = [":", "(", "!", "-", "not", "|"];
@@ -65,7 +65,7 @@ fn all_of(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
 pub(super) fn one(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
     let mark = c.mark();
     let filter = single(c, field)?;
-    slips::in_message(c, mark, field, &filter);
+    typos::in_message(c, mark, field, &filter);
     Ok(filter)
 }
 
@@ -111,7 +111,7 @@ fn star(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
         return Ok(Filter::field(field, FieldTest::Substring(text)));
     }
     c.reset(mark);
-    slips::after_star(c, star, field);
+    typos::after_star(c, star, field);
     Ok(Filter::field(field, FieldTest::Prefix(String::new())))
 }
 
@@ -145,8 +145,8 @@ pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> 
     let mark = c.mark();
     let text = c.compound("a word or a phrase", phrase_end(field))?;
     match field {
-        None => slips::in_phrase(c, mark),
-        Some(field) => slips::in_phrase_of(c, mark, field),
+        None => typos::in_phrase(c, mark),
+        Some(field) => typos::in_phrase_of(c, mark, field),
     }
     if field.is_none() && c.rows == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
         // Spans have no text that it could be found in.
@@ -156,7 +156,7 @@ pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> 
         );
     }
     let filter = after_phrase(c, text, field)?;
-    slips::after_star(c, mark, field);
+    typos::after_star(c, mark, field);
     Ok(filter)
 }
 
@@ -185,7 +185,7 @@ fn after_phrase(c: &mut Cursor<'_>, text: String, field: Option<&str>) -> Result
 
 /// What follows the name of a field.
 fn after_field(c: &mut Cursor<'_>, field: &str) -> Result<Filter> {
-    let (mark, slip) = (c.mark(), slips::after_field(c, field));
+    let (mark, slip) = (c.mark(), typos::after_field(c, field));
     let filter = test_of(c, field)?;
     // What holds for any value holds for every span, whatever the field is.
     if let Some(reason) = slip.filter(|_| !filter.is_star()) {

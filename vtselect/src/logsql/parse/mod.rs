@@ -16,7 +16,7 @@ pub mod pipes;
 mod query;
 mod row_kind;
 mod signs;
-mod slips;
+mod typos;
 pub mod stats;
 mod stream;
 mod time_filter;

@@ -7,7 +7,7 @@ use super::cursor::{Cursor, VALUE_END};
 use super::filter::filter;
 use super::pipes::{self, pipe};
 use super::row_kind::RowKind;
-use super::slips;
+use super::typos;
 use super::unknown::RowFields;
 
 /// Most workers that make sense.
@@ -32,7 +32,7 @@ fn body(c: &mut Cursor<'_>) -> Result<(Filter, Vec<Pipe>)> {
     let mut pipes = Vec::new();
     let mut fields = RowFields::of_spans();
     while c.is("|") {
-        slips::at_bar(c);
+        typos::at_bar(c);
         c.advance();
         let mark = c.mark();
         let pipe = pipe(c)?;

@@ -6,7 +6,7 @@ use super::Result;
 use super::cursor::{ARGUMENT_END, Cursor};
 use super::fields::in_parens;
 use super::query::subquery;
-use super::slips;
+use super::typos;
 
 /// Symbols that end the name of a label.
 const LABEL_END: &[&str] = &["=", "!=", "=~", "!~", ",", "{", "}", "'", "\"", "`"];
@@ -72,7 +72,7 @@ fn test(c: &mut Cursor<'_>) -> Result<StreamTest> {
         _ => StreamMatch::NotRegexp(regexp(&value)?),
     };
     let test = StreamTest { label, test };
-    slips::after_label(c, start, sign, &test);
+    typos::after_label(c, start, sign, &test);
     Ok(test)
 }
 

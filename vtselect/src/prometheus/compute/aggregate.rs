@@ -1,7 +1,7 @@
 //! Series made of groups of others.
 
 use super::super::label::Labels;
-use super::super::node::{Aggregate, Aggregator};
+use super::super::program::{Aggregate, Aggregator};
 use super::super::response::NumberText;
 use super::super::series::{SERIES_BYTES, Series};
 use super::statistics::{quantile, variance};

@@ -3,7 +3,7 @@
 use super::super::error::ApiError;
 use super::super::label::Labels;
 use super::super::metric::NAME;
-use super::super::node::{Binary, Comparison, Grouping, Many, Operator};
+use super::super::program::{Binary, Comparison, Grouping, Many, Operator};
 use super::super::series::Series;
 use super::Value;
 use common::schedule::give_way;

@@ -2,7 +2,7 @@
 
 use super::super::error::ApiError;
 use super::super::lower::Steps;
-use super::super::node::{DatePart, Each};
+use super::super::program::{DatePart, Each};
 use super::super::series::Series;
 use super::{Value, changed};
 use common::calendar::Date;

@@ -13,7 +13,7 @@ use super::error::ApiError;
 use super::label::Labels;
 use super::lower::Steps;
 use super::metric::NAME;
-use super::node::{Grouping, Node};
+use super::program::{Grouping, Node};
 use super::series::Series;
 use common::contract::QueryContext;
 

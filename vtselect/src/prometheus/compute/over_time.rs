@@ -2,7 +2,7 @@
 
 use super::super::lower::Steps;
 use super::super::metric::NAME;
-use super::super::node::{Over, OverTime};
+use super::super::program::{Over, OverTime};
 use super::super::series::Series;
 use super::statistics::{quantile, variance};
 use common::contract::QueryError;

@@ -2,7 +2,7 @@
 
 use super::super::error::ApiError;
 use super::super::label::Labels;
-use super::super::node::Relabel;
+use super::super::program::Relabel;
 use super::super::series::{Series, label};
 use common::schedule::give_way;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! `query_exemplars`: spans behind the numbers, whose traces people open from a chart.
 
 use super::super::PrometheusApi;
-use super::super::asking::Asking;
+use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::label::Labels;
 use super::super::lower::{Steps, lower};
@@ -9,7 +9,7 @@ use super::super::read::read;
 use super::super::request::Call;
 use super::super::response::{labels, list, number, success};
 use super::super::selection::{Keep, Selection};
-use super::super::slowest::{SlowSpan, slowest};
+use super::super::exemplars::{SlowSpan, slowest};
 use crate::http::json;
 use axum::extract::State;
 use axum::response::Response;

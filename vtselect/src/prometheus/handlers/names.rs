@@ -1,7 +1,7 @@
 //! `series`, `labels` and `label/…/values`: what editors of queries offer.
 
 use super::super::PrometheusApi;
-use super::super::asking::Asking;
+use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::label::{Attributes, Labels, own_labels};
 use super::super::metric::{BUCKET, Family, METRICS, Metric, NAME, Number, Unit};

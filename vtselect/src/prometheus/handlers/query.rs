@@ -1,7 +1,7 @@
 //! `query` and `query_range`.
 
 use super::super::PrometheusApi;
-use super::super::asking::Asking;
+use super::super::session::Asking;
 use super::super::compute::Value;
 use super::super::error::ApiError;
 use super::super::lower::{Steps, lower};

@@ -3,7 +3,7 @@
 use super::super::error::ApiError;
 use super::super::label::Labels;
 use super::super::metric::NAME;
-use super::super::node::{Aggregate, Aggregator, DatePart, Each, Grouping, Node, Over, Relabel};
+use super::super::program::{Aggregate, Aggregator, DatePart, Each, Grouping, Node, Over, Relabel};
 use super::super::selection::{Keep, Scale};
 use super::{Lowering, bare, label_name, number, text};
 use common::query::regexp::CaptureRegexp;

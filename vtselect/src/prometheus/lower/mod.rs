@@ -4,7 +4,7 @@ mod functions;
 mod ranges;
 
 use super::error::ApiError;
-use super::node::{Aggregate, Aggregator, Binary, Comparison, Each, Grouping, Many, Node, Operator, Program};
+use super::program::{Aggregate, Aggregator, Binary, Comparison, Each, Grouping, Many, Node, Operator, Program};
 use super::selection::{Keep, Scale, Selection};
 use crate::query::windows::Windows;
 use common::time::UnixNanos;

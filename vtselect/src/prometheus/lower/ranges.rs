@@ -2,7 +2,7 @@
 
 use super::super::error::ApiError;
 use super::super::metric::{BUCKET, Number};
-use super::super::node::{Each, Node, Over, OverTime};
+use super::super::program::{Each, Node, Over, OverTime};
 use super::super::selection::{Keep, Scale, Selection};
 use super::super::selector::named;
 use super::{Lowering, Steps, bare};

@@ -8,7 +8,7 @@ use super::rules::{Rule, Rules};
 use super::totals::{Totals, first_begin};
 use super::turns::Turns;
 use crate::prometheus::PrometheusApi;
-use crate::prometheus::asking::Asking;
+use crate::prometheus::session::Asking;
 use crate::prometheus::compute::Value;
 use crate::prometheus::label::Labels;
 use crate::prometheus::lower::{Steps, lower};

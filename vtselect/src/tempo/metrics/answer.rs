@@ -1,7 +1,7 @@
 //! From the answers of storage to Tempo's messages. Series may be many and long: all of it is done on the threads of queries.
 
 use super::super::TempoApi;
-use super::super::asking::Asking;
+use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::links;
 use super::super::message::any_value::Value;

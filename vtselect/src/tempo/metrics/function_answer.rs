@@ -1,6 +1,6 @@
 //! What storage answers for each function of a query over time, and the series that this makes.
 
-use super::super::asking::Asking;
+use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::traceql::ast::{Function, Metrics};
 use super::differences::{Differences, ValueCounts};

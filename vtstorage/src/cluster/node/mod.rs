@@ -3,7 +3,7 @@
 mod marks;
 mod stop;
 
-use super::anew;
+use super::forced_recovery;
 use super::boot_instant::BootInstant;
 use super::core::{About, Core, LocalStore, MoveConfig};
 use super::disk::{self, MetaDisk};
@@ -16,7 +16,7 @@ use super::reach::reached;
 use super::recall::{look_again, recall};
 use super::reconcilers;
 use super::reunion;
-use super::whereabouts::Whereabouts;
+use super::moved_members::Whereabouts;
 use super::witnesses::{self, Witnesses};
 use common::cluster::{ClusterId, ClusterState, Command, Copies, Duty, NodeId, copies};
 use common::contract::WriteError;
@@ -62,7 +62,7 @@ impl ClusterNode {
     /// # Errors
     /// When the disk fails.
     pub async fn start(membership: Membership) -> io::Result<Self> {
-        let is_anew = anew::carry_out(&membership.disk, &*membership.peers).await?;
+        let is_anew = forced_recovery::carry_out(&membership.disk, &*membership.peers).await?;
         let (about, store) = (&membership.about, &*membership.store);
         let asked = recall(&membership.disk, &*membership.peers, about, store).await?;
         let kept = |disk: Arc<dyn MetaDisk>| Ok((reunion::brought(&*disk)?, Witnesses::on(&*disk)?));
@@ -114,7 +114,7 @@ impl ClusterNode {
         tasks.spawn(watch_consensus(core.clone()));
         tasks.spawn(look_again(core.clone(), asked));
         tasks.spawn(witnesses::write_down(core.clone()));
-        tasks.spawn(anew::follow_when_summoned(core.clone()));
+        tasks.spawn(forced_recovery::follow_when_summoned(core.clone()));
         tasks.spawn(reunion::watch_others(core.clone()));
         tasks.spawn(reunion::hand_over_part(core.clone()));
         tasks.spawn(reconcilers::catch_up(core.clone()));

@@ -1,7 +1,7 @@
 //! The consensus of the storage nodes over the cluster's state. Everything of the consensus library stays in here;
 //! outside there is [`Consensus`].
 
-mod anew;
+mod forced_recovery;
 mod confirmed;
 mod consensus;
 mod contacts;
@@ -16,7 +16,7 @@ mod restore;
 mod tests;
 mod types;
 
-pub(crate) use anew::{forget, keep_before, put_before, put_sole_voter};
+pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
 pub(crate) use consensus::Consensus;
 pub use consensus::{ConsensusConfig, ConsensusError, ConsensusView};
 pub(crate) use recall::{put_next_vote, put_recalled};

@@ -4,7 +4,7 @@ use super::log::{PURGED, VOTE, decode, encode, entry_key};
 use super::machine::{APPLIED, Applied, STATE};
 use super::types::Vote;
 use crate::cluster::disk::{Batch, Family, MetaDisk, Record};
-use crate::cluster::whereabouts::outdated;
+use crate::cluster::moved_members::outdated;
 use common::cluster::{ClusterId, ClusterState, NodeId};
 use std::io;
 

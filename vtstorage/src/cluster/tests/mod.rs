@@ -1,6 +1,6 @@
 //! Nodes in one process that come into a cluster, fail and come back.
 
-mod anew;
+mod forced_recovery;
 mod copies;
 mod ended;
 mod majority;

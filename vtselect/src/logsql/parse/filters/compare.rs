@@ -6,18 +6,18 @@ use super::super::super::value::{parse_int, parse_quantity, parse_rfc3339};
 use super::super::Result;
 use super::super::cursor::{ARGUMENT_END, Cursor};
 use super::super::fields::number;
-use super::super::slips;
+use super::super::typos;
 use super::function::regexp_test;
 
 /// A filter that begins with the sign of a comparison.
 pub(in super::super) fn comparison(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
     if field.is_none() {
-        slips::without_field(c);
+        typos::without_field(c);
     }
     let mark = c.mark();
     let sign = c.token().raw;
     c.advance();
-    slips::after_sign(c, mark, field);
+    typos::after_sign(c, mark, field);
     let test = match sign {
         ">" | "<" | "≥" | "≤" => Some(order(c, sign)?),
         "=" | "!=" | "≠" => Some(equal(c, field)?),
@@ -43,10 +43,10 @@ fn equal(c: &mut Cursor<'_>, field: Option<&str>) -> Result<FieldTest> {
     } else {
         c.compound("a value", ARGUMENT_END)?
     };
-    slips::after_number(c, mark);
+    typos::after_number(c, mark);
     if c.is("*") && (text.is_empty() || !c.token().spaced) {
         c.advance();
-        slips::after_star(c, mark, field);
+        typos::after_star(c, mark, field);
         return Ok(FieldTest::ExactPrefix(text));
     }
     Ok(FieldTest::Exact(text))
@@ -64,7 +64,7 @@ fn order(c: &mut Cursor<'_>, sign: &str) -> Result<FieldTest> {
     };
     let mark = c.mark();
     if let Ok((bound, text)) = typed_number(c) {
-        slips::after_number(c, mark);
+        typos::after_number(c, mark);
         let (min, max) = if greater {
             (if inclusive { bound } else { bound.next_up() }, f64::INFINITY)
         } else {

@@ -42,7 +42,7 @@ use std::fmt;
 
 use super::super::ast::Part;
 use super::cursor::Cursor;
-use super::{Result, slips};
+use super::{Result, typos};
 
 pub use coalesce::Coalesce;
 pub use collapse_nums::CollapseNums;
@@ -234,7 +234,7 @@ pub(super) fn pipe(c: &mut Cursor<'_>) -> Result<Pipe> {
         Err(error) => error,
     };
     c.reset(mark);
-    slips::as_pipe(c);
+    typos::as_pipe(c);
     match FilterRows::parse(c, "filter") {
         Ok(filter) => Ok(Pipe::Filter(filter)),
         // The attempt that came further says what is wrong.

@@ -15,7 +15,7 @@ use super::core::Core;
 use super::disk::{self, Batch, Family, MetaDisk};
 use super::peer::Peers;
 use super::reach::{introductions, reached};
-use super::{identity, raft, reunion, rival};
+use super::{identity, raft, reunion, split_recovery};
 use common::cluster::{ClusterId, Member, NodeId};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -226,7 +226,7 @@ impl Core {
         let is_new = self.started.elapsed() <= JUST_STARTED;
         if !follows(own, consensus, &members) {
             let cluster = self.identity.cluster().unwrap_or(own);
-            let both = rival::beginners(cluster, (own, consensus), &members);
+            let both = split_recovery::beginners(cluster, (own, consensus), &members);
             let (beginner, other) = both.ok_or_else(is_foreign)?;
             // Both were told in the same moment: as long as nothing is built on it, the one with the higher id gives way.
             let gives_way = self.is_anew && is_new && beginner > other;

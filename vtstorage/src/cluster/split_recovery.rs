@@ -1,7 +1,7 @@
 //! Two nodes that have both begun the consensus anew after the same loss: both were told to, or one could not see that the other
 //! had. The cluster has split then, and each part would say that all is well as soon as it has given up the other.
 
-use super::anew::next;
+use super::forced_recovery::next;
 use super::boot_instant::BootInstant;
 use common::cluster::{ClusterId, NodeId};
 use parking_lot::Mutex;

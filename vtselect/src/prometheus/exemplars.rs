@@ -1,6 +1,6 @@
 //! The spans behind the numbers of a selection, of which people open the traces: the slowest of each part of the time.
 
-use super::asking::Asking;
+use super::session::Asking;
 use super::error::ApiError;
 use super::label::Labels;
 use super::metric::{Family, Number};
