@@ -21,7 +21,7 @@ mod state;
 mod testing;
 
 pub use apply::apply;
-pub use apply::reunion::Part;
+pub use state::part::Part;
 pub use calls::{
     ClusterView, Extent, ExtentRange, NodeAnswers, NodePart, NodeQuery, Notice, ReplicaWrite, RequestPart, StorageNode,
 };

@@ -1,7 +1,7 @@
 //! What expressions give for one span, wherever its columns are read from.
 
 use super::eval::{ColumnValue, CompiledExpr, any_value, matches};
-use super::traces::Relation;
+use super::expr::Relation;
 use super::{Column, Expr, TraceField};
 use crate::span::Span;
 use crate::value::AttrValue;

@@ -1,7 +1,6 @@
 //! Expressions: values that are computed from the columns of a span, and from its place in its trace.
 
 use super::filter::check_multi_valued;
-use super::traces::Relation;
 use super::{Column, Filter, SpanField};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
@@ -18,6 +17,30 @@ pub enum Comparison {
     AtMost,
     Greater,
     AtLeast,
+}
+
+/// What a span of the right side is to one of the left side.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Relation {
+    Child,
+    Parent,
+    Descendant,
+    Ancestor,
+    /// Another span that names the same parent, stored or not
+    Sibling,
+}
+
+impl Relation {
+    /// What a span of the left side is to one of the right side.
+    pub fn mirrored(self) -> Self {
+        match self {
+            Self::Child => Self::Parent,
+            Self::Parent => Self::Child,
+            Self::Descendant => Self::Ancestor,
+            Self::Ancestor => Self::Descendant,
+            Self::Sibling => Self::Sibling,
+        }
+    }
 }
 
 /// What two numbers are made into one by: see [`Arithmetic::of`].

@@ -8,7 +8,7 @@ mod marks;
 mod members_key;
 #[cfg(test)]
 mod released_tests;
-pub(super) mod reunion;
+mod reunion;
 mod settings;
 #[cfg(test)]
 mod settings_tests;

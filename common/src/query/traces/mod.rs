@@ -22,6 +22,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use super::expr::Relation;
 pub use candidates::candidates;
 pub use groups::{SpanFunction, SpanGrouping, SpanGroupsQuery, SpanKey};
 pub use program::TraceProgram;
@@ -88,30 +89,6 @@ pub enum Choice {
         #[serde(deserialize_with = "depth::bounded")]
         sides: Box<(Choice, Choice)>,
     },
-}
-
-/// What a span of the right side is to one of the left side.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Relation {
-    Child,
-    Parent,
-    Descendant,
-    Ancestor,
-    /// Another span that names the same parent, stored or not
-    Sibling,
-}
-
-impl Relation {
-    /// What a span of the left side is to one of the right side.
-    pub fn mirrored(self) -> Self {
-        match self {
-            Self::Child => Self::Parent,
-            Self::Parent => Self::Child,
-            Self::Descendant => Self::Ancestor,
-            Self::Ancestor => Self::Descendant,
-            Self::Sibling => Self::Sibling,
-        }
-    }
 }
 
 /// Which spans are chosen by a relation.
