@@ -29,7 +29,10 @@ const ROOMS: &[(&str, &str)] = &[
         "ids text reload calendar < contract otlp query span time value wire < cluster|memory|schedule < \
          config telemetry tls < tenancy < access < http rpc < process|running",
     ),
-    ("common/src/cluster", "ids lease slots < state < calls < apply|place|plan"),
+    (
+        "common/src/cluster",
+        "ids lease slots < state < calls < apply|place|plan",
+    ),
     ("common/src/cluster/apply", "days duty marks transfers < lost settings"),
     (
         "common/src/query",

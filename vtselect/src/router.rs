@@ -156,7 +156,7 @@ fn answering(router: Router, runner: &QueryRunner) -> Router {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{AllowPartial, Asked, Reading, grpc_status};
+    use crate::query::{AllowPartial, AnswerKind, Failure, PlainText, QueryRequest};
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::{Method, Request, Response};
@@ -291,15 +291,15 @@ mod tests {
         fn call(&mut self, request: Request<tonic::body::Body>) -> Self::Future {
             let runner = self.0.clone();
             Box::pin(async move {
-                let asked = Asked {
+                let asked = QueryRequest {
                     by: Caller::of(request.extensions()),
                     text: "services".into(),
-                    reading: Reading::Traces,
+                    kind: AnswerKind::Traces,
                     partial: None,
                 };
                 let plan = Plan::catalogue(tenant_of(request.headers()).unwrap(), CatalogueQuery::Services);
                 let answer = runner.run(plan, asked).await;
-                let status = answer.map_or_else(|error| grpc_status(&error), |_| Status::ok(""));
+                let status = answer.map_or_else(|error| Failure::<PlainText>::from(error).into(), |_| Status::ok(""));
                 Ok(status.into_http())
             })
         }
@@ -318,6 +318,52 @@ mod tests {
         let call = Request::post("/test.Asking/Ask").header("content-type", "application/grpc");
         let answer = app.answer(call.body(Body::empty()).unwrap()).await.unwrap();
         header(&answer, "grpc-status").unwrap().to_owned()
+    }
+
+    /// Its answers never come. It hands out the context of each plan.
+    struct Stuck(tokio::sync::mpsc::UnboundedSender<QueryContext>);
+
+    #[async_trait]
+    impl SpanSource for Stuck {
+        async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+            self.0.send(context).unwrap();
+            Ok(futures::stream::pending().boxed())
+        }
+    }
+
+    #[tokio::test]
+    async fn in_every_api_a_query_whose_client_gives_up_is_cancelled_and_counted_as_slow() {
+        let config = SelectConfig {
+            search_log_slow_query_duration: "1ms".parse().unwrap(),
+            ..SelectConfig::default()
+        };
+        for path in [
+            "/select/jaeger/api/services",
+            "/select/jaeger/api/traces/1",
+            "/select/zipkin/api/v2/trace/0000000000000001",
+            "/select/tempo/api/search",
+            "/select/prometheus/api/v1/labels",
+            "/select/ui/outline?trace_id=00000000000000000000000000000001",
+            "/select/logsql/query?query=*",
+        ] {
+            let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+            let _counting = metrics::set_default_local_recorder(&recorder);
+            let (send, mut plans) = tokio::sync::mpsc::unbounded_channel();
+            let router = router(&config, Arc::new(Stuck(send)));
+            let mut answer = Box::pin(router.oneshot(Request::get(path).body(Body::empty()).unwrap()));
+            let plan = tokio::select! {
+                answer = &mut answer => panic!("{path}: {answer:?}"),
+                plan = plans.recv() => plan.unwrap(),
+            };
+            while plan.elapsed() <= Duration::from_millis(1) {
+                tokio::task::yield_now().await;
+            }
+            drop(answer);
+            assert!(matches!(plan.check(), Err(QueryError::Cancelled)), "{path}");
+            // LogsQL's sessions end on a thread of the pool, which this recorder does not see.
+            let is_counted = recorder.handle().render().contains("\nvt_slow_queries_total 1");
+            assert!(is_counted || path.contains("logsql"), "{path}");
+        }
     }
 
     #[tokio::test]

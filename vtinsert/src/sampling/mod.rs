@@ -4,8 +4,8 @@
 mod adaptive;
 mod answer;
 mod file;
-mod probabilities_file;
 mod peer_counts;
+mod probabilities_file;
 mod roots;
 mod server;
 

@@ -3,8 +3,8 @@
 use super::adaptive::{Rates, SavedProbability, Service};
 use super::answer::{Answer, Parameters};
 use super::file::{SamplingFileError, Strategies};
-use super::probabilities_file;
 use super::peer_counts::{Others, Report};
+use super::probabilities_file;
 use super::roots::roots;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
@@ -59,7 +59,9 @@ impl Sampling {
             strategies: Reloaded::watch("sampling strategies", vec![path.clone()], move || {
                 Strategies::read(&path)
             })?,
-            rates: Arc::new(Mutex::new(Rates::restored(kept.map(probabilities_file::read).unwrap_or_default()))),
+            rates: Arc::new(Mutex::new(Rates::restored(
+                kept.map(probabilities_file::read).unwrap_or_default(),
+            ))),
         };
         tokio::spawn(
             sampling

@@ -2,13 +2,12 @@
 
 use super::ids;
 use crate::http::{json, mark_partial};
-use crate::query::{http_status, retry_after};
+use crate::query::{Failure, FailureForm};
 use axum::body::Body;
-use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use common::contract::QueryError;
 use common::ids::TraceId;
 use futures::stream;
 use std::convert::Infallible;
@@ -111,7 +110,7 @@ pub(crate) fn attach(before: &mut Vec<Bytes>, out: &mut Vec<u8>, written: Bytes)
 pub(crate) async fn indented(body: Vec<Bytes>) -> Result<Vec<Bytes>, ApiError> {
     let write = move || vec![json::pretty(&body.concat(), INDENT).into()];
     let written = spawn_blocking(write).await;
-    written.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+    written.map_err(|error| ApiError::internal(error.to_string()))
 }
 
 /// Ends a JSON list whose items each end in a comma.
@@ -134,26 +133,23 @@ pub(crate) fn json_response(written: Written) -> Response {
 }
 
 /// A failed call: its status is also the code in the envelope, which is sent as plain text as Jaeger does.
+pub(crate) type ApiError = Failure<JaegerForm>;
+
 #[derive(Debug)]
-pub(crate) struct ApiError {
-    pub status: StatusCode,
-    pub message: String,
-    retry_after: Option<u64>,
+pub(crate) struct JaegerForm;
+
+impl FailureForm for JaegerForm {
+    fn body(failure: &ApiError) -> Vec<u8> {
+        let mut out = b"{\"data\":null,\"total\":0,\"limit\":0,\"offset\":0,\"errors\":[{\"code\":".to_vec();
+        json::unsigned(&mut out, u64::from(failure.status.as_u16()));
+        out.extend_from_slice(b",\"msg\":");
+        json::string(&mut out, &failure.message);
+        out.extend_from_slice(b"}]}\n");
+        out
+    }
 }
 
 impl ApiError {
-    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self {
-            status,
-            message: message.into(),
-            retry_after: None,
-        }
-    }
-
-    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, message)
-    }
-
     /// Whether a trace exists is not known while something cannot be reached.
     pub(crate) fn trace_not_reached() -> Self {
         Self::new(StatusCode::BAD_GATEWAY, format!("trace not found: {PARTIAL}"))
@@ -172,36 +168,5 @@ impl ApiError {
             ),
             false => Self::trace_not_found(),
         }
-    }
-
-    /// The answer, with a body that says it in the form of one of the APIs.
-    pub(crate) fn respond(&self, body: Vec<u8>) -> Response {
-        let content_type = (CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        let mut response = (self.status, [content_type], body).into_response();
-        if let Some(seconds) = self.retry_after {
-            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
-        }
-        response
-    }
-}
-
-impl From<QueryError> for ApiError {
-    fn from(error: QueryError) -> Self {
-        Self {
-            status: http_status(&error),
-            message: error.to_string(),
-            retry_after: retry_after(&error).map(|delay| delay.as_secs()),
-        }
-    }
-}
-
-impl IntoResponse for ApiError {
-    fn into_response(self) -> Response {
-        let mut out = b"{\"data\":null,\"total\":0,\"limit\":0,\"offset\":0,\"errors\":[{\"code\":".to_vec();
-        json::unsigned(&mut out, u64::from(self.status.as_u16()));
-        out.extend_from_slice(b",\"msg\":");
-        json::string(&mut out, &self.message);
-        out.extend_from_slice(b"}]}\n");
-        self.respond(out)
     }
 }

@@ -3,7 +3,7 @@
 //! [`parse`] turns text into the [`ast`], whose `Display` is the canonical text of a query; [`rewrite`] holds the
 //! decisions that need only the tree (the time range, added filters, what a statistics query returns); [`value`] reads
 //! and prints the numbers, durations, sizes, times and addresses of the language. [`exec`] executes it over rows of texts.
-//! Nothing of this but the search for slips knows columns, blocks, tenants or HTTP, and nothing is read from a clock: "now" is an argument.
+//! Nothing of this but the search for typos knows columns, blocks, tenants or HTTP, and nothing is read from a clock: "now" is an argument.
 //!
 //! [`fields`] says which columns of spans are behind the names of fields, [`plan`] what of a query storage does,
 //! [`run`] runs a plan and the rest of its query, and [`api`] is the HTTP API.

@@ -1,10 +1,10 @@
 //! The spans behind the numbers of a selection, of which people open the traces: the slowest of each part of the time.
 
-use super::session::Asking;
 use super::error::ApiError;
 use super::label::Labels;
 use super::metric::{Family, Number};
 use super::selection::{Prepared, Scale, Selection};
+use super::session::PromqlSession;
 use crate::query::windows::Windows;
 use common::ids::TraceId;
 use common::query::graph::{CallFunction, CallKey, Side};
@@ -32,7 +32,7 @@ pub(super) struct SlowSpan {
 
 /// The slowest spans of the time before `end`, with the labels of their series.
 pub(super) async fn slowest(
-    asking: &mut Asking,
+    session: &mut PromqlSession,
     selection: Selection,
     (end, width): (UnixNanos, u64),
 ) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
@@ -49,13 +49,13 @@ pub(super) async fn slowest(
     };
     match selection.metric.of {
         Family::Resources => Ok(Vec::new()),
-        Family::Calls => slowest_calls(asking, selection).await,
-        Family::Spans | Family::CollectorSpans => slowest_spans(asking, selection).await,
+        Family::Calls => slowest_calls(session, selection).await,
+        Family::Spans | Family::CollectorSpans => slowest_spans(session, selection).await,
     }
 }
 
-async fn slowest_spans(asking: &mut Asking, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
-    let mut prepared = asking.prepare(selection).await?;
+async fn slowest_spans(session: &mut PromqlSession, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
+    let mut prepared = session.prepare(selection).await?;
     if let Shape::Aggregate(AggregateQuery { functions, .. }) = &mut prepared.plan.shape {
         *functions = vec![Function {
             kind: FunctionKind::PickSpan(Pick::By(End::Greatest)),
@@ -74,20 +74,20 @@ async fn slowest_spans(asking: &mut Asking, selection: Selection) -> Result<Vec<
             nanos: i64::try_from(span.duration_nanos()).ok()?,
         })
     };
-    asking.each(prepared, picked).await
+    session.each(prepared, picked).await
 }
 
 /// The spans that stand for the slowest calls. Groups of calls have no spans: so the first plan says how long these calls took, and the
 /// second one which calls took as long.
-async fn slowest_calls(asking: &mut Asking, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
+async fn slowest_calls(session: &mut PromqlSession, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
     let windows = selection.windows;
     let needs_failure = selection.metric.number == Number::Failures;
     let whole = Selection {
         windows: Windows::one(UnixNanos(windows.range().end.0 + 1), windows.width * PARTS),
         ..selection.clone()
     };
-    let prepared = with_times(asking.prepare(selection).await?);
-    let times = asking.each(prepared, longest).await?;
+    let prepared = with_times(session.prepare(selection).await?);
+    let times = session.each(prepared, longest).await?;
     let mut slowest: BTreeMap<(Labels, i64), i64> = BTreeMap::new();
     for (labels, (part, nanos, has_failed)) in times {
         if has_failed || !needs_failure {
@@ -107,9 +107,9 @@ async fn slowest_calls(asking: &mut Asking, selection: Selection) -> Result<Vec<
     }
 
     let any = Filter::Or(wanted.iter().map(SlowCall::filter).collect());
-    let prepared = with_spans(asking.prepare(whole).await?, any);
+    let prepared = with_spans(session.prepare(whole).await?, any);
     let mut found = Vec::with_capacity(wanted.len());
-    for (labels, (span, has_failed)) in asking.each(prepared, call).await? {
+    for (labels, (span, has_failed)) in session.each(prepared, call).await? {
         // One of each part is enough.
         if (has_failed || !needs_failure)
             && let Some(place) = wanted.iter().position(|call| call.has(&labels, &span))

@@ -1,15 +1,15 @@
 //! Prometheus' HTTP API over stored spans: rates, errors, durations and the service graph as metrics that nobody had to write. This
 //! folder translates: PromQL to query plans, groups of spans and calls to series.
 //!
-//! A query goes this way: `read` parses PromQL, and `lower` makes a program of it (`node`), whose selectors (`selector`, `selection`) name
+//! A query goes this way: `read` parses PromQL, and `lower` makes a program of it (`program`), whose selectors (`selector`, `selection`) name
 //! metrics (`metric`) and labels (`label`); storage answers their plans; `series` reads the answers, and `compute` does the rest.
 //!
 //! Beyond what counters can tell: numbers are those of the spans that started in a window, quantiles are those of the durations
 //! themselves, and any attribute is a label.
 
-mod session;
 mod compute;
 mod error;
+mod exemplars;
 mod handlers;
 mod label;
 mod lower;
@@ -22,17 +22,17 @@ mod response;
 mod selection;
 mod selector;
 mod series;
-mod exemplars;
+mod session;
+mod shared_plans;
 #[cfg(test)]
 mod tests;
-mod shared_plans;
 pub(crate) mod write;
 
 use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::get;
+use shared_plans::SharedPlans;
 use std::sync::Arc;
-use shared_plans::Together;
 
 /// The path below which the API lies.
 pub(crate) const BASE: &str = "/select/prometheus";
@@ -40,14 +40,14 @@ pub(crate) const BASE: &str = "/select/prometheus";
 /// What all calls share.
 pub(crate) struct PrometheusApi {
     runner: Arc<QueryRunner>,
-    together: Arc<Together>,
+    shared_plans: Arc<SharedPlans>,
 }
 
 impl PrometheusApi {
     pub(crate) fn new(runner: Arc<QueryRunner>) -> Self {
         Self {
             runner,
-            together: Arc::default(),
+            shared_plans: Arc::default(),
         }
     }
 

@@ -9,13 +9,13 @@ use common::query::regexp::CaptureRegexp;
 /// A query with everything that it asks of storage.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Program {
-    pub(super) root: Node,
+    pub(super) root: Term,
     pub(super) selections: Vec<Selection>,
 }
 
 /// Something that has a value at each point in time.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Node {
+pub(super) enum Term {
     Number(f64),
     /// The time itself, in seconds
     Time,
@@ -24,17 +24,17 @@ pub(super) enum Node {
     Aggregate(Box<Aggregate>),
     Binary(Box<Binary>),
     /// A function of single values, and the numbers that it takes beside them
-    Each(Each, Box<Node>, Vec<Node>),
+    Each(Each, Box<Term>, Vec<Term>),
     /// A number as a series without labels
-    Vector(Box<Node>),
+    Vector(Box<Term>),
     /// The value of a single series
-    Scalar(Box<Node>),
-    Relabelled(Relabel, Box<Node>),
+    Scalar(Box<Term>),
+    Relabelled(Relabel, Box<Term>),
     /// 1 with these labels where no series has a value
-    Absent(Labels, Box<Node>),
+    Absent(Labels, Box<Term>),
     OverTime(Box<OverTime>),
     /// What it is worth at the only point in time of these steps, at all others as well
-    Fixed(Box<Node>, Steps),
+    Fixed(Box<Term>, Steps),
 }
 
 /// What becomes of each value.
@@ -95,7 +95,7 @@ pub(super) enum Relabel {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct OverTime {
     pub(super) how: Over,
-    pub(super) of: Node,
+    pub(super) of: Term,
     pub(super) steps: Steps,
     /// What stands at the end of a window is in it, and not what stands at its start
     pub(super) windows: Windows,
@@ -120,7 +120,7 @@ pub(super) enum Over {
 pub(super) struct Aggregate {
     pub(super) how: Aggregator,
     pub(super) by: Grouping,
-    pub(super) of: Node,
+    pub(super) of: Term,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -153,8 +153,8 @@ pub(super) enum Grouping {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Binary {
     pub(super) how: Operator,
-    pub(super) left: Node,
-    pub(super) right: Node,
+    pub(super) left: Term,
+    pub(super) right: Term,
     /// Labels that have to be the same on both sides
     pub(super) matching: Grouping,
     pub(super) many: Many,

@@ -26,12 +26,12 @@ const STACK: usize = 32 << 20;
 pub(super) fn read(text: &str) -> Result<Expr, ApiError> {
     let bare = without_texts(text);
     if text.len() > MOST_BYTES || signs(&bare) > MOST_SIGNS {
-        return Err(ApiError::bad_data(format!(
+        return Err(ApiError::bad_request(format!(
             "the query is too long: it may have {MOST_BYTES} bytes, and {MOST_SIGNS} brackets and operators"
         )));
     }
     if has_long_seconds(&bare) {
-        return Err(ApiError::bad_data(format!(
+        return Err(ApiError::bad_request(format!(
             "a duration without a unit may have {MOST_DIGITS} digits and no exponent: {text}"
         )));
     }
@@ -39,7 +39,7 @@ pub(super) fn read(text: &str) -> Result<Expr, ApiError> {
     parsed.map_err(|error| {
         let hint = Language::PromQl.hint_for(text);
         let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
-        ApiError::bad_data(format!("{error}: {text}{hint}"))
+        ApiError::bad_request(format!("{error}: {text}{hint}"))
     })
 }
 
@@ -112,6 +112,6 @@ fn with_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, ApiError> {
         let reading = reading.map_err(|error| QueryError::Overloaded(error.to_string()))?;
         reading
             .join()
-            .map_err(|_| ApiError::bad_data("the query cannot be read"))
+            .map_err(|_| ApiError::bad_request("the query cannot be read"))
     })
 }

@@ -3,7 +3,7 @@
 use super::error::ApiError;
 use crate::go::duration;
 use crate::http::{Params, read_body};
-use crate::query::{Asked, Reading, asked_for_partial};
+use crate::query::{AnswerKind, QueryRequest};
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use common::ids::TenantId;
@@ -43,7 +43,7 @@ impl<S: Send + Sync> FromRequest<S> for Call {
         }
         Ok(Self {
             params: Params::parse(Some(&query)),
-            tenant: tenant_of(&parts.headers).map_err(|error| ApiError::bad_data(error.to_string()))?,
+            tenant: tenant_of(&parts.headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
             by: Caller::of(&parts.extensions),
             text: format!("{}?{query}", parts.uri.path()),
         })
@@ -51,18 +51,13 @@ impl<S: Send + Sync> FromRequest<S> for Call {
 }
 
 impl Call {
-    pub(super) fn asked(&self) -> Result<Asked, ApiError> {
-        Ok(Asked {
-            by: self.by.clone(),
-            text: self.text.clone(),
-            reading: Reading::Numbers,
-            partial: asked_for_partial(&self.params).map_err(ApiError::bad_data)?,
-        })
+    pub(super) fn asked(&self) -> Result<QueryRequest, ApiError> {
+        QueryRequest::new(&self.by, &self.text, AnswerKind::Numbers, &self.params)
     }
 
     /// A parameter that has to be there.
     pub(super) fn required(&self, name: &str) -> Result<&str, ApiError> {
-        let missing = || ApiError::bad_data(format!("the parameter {name} is missing"));
+        let missing = || ApiError::bad_request(format!("the parameter {name} is missing"));
         self.params.get(name).ok_or_else(missing)
     }
 
@@ -78,7 +73,7 @@ impl Call {
             _ => parse_rfc3339(text).and_then(|nanos| u64::try_from(nanos).ok()),
         };
         let unreadable = || {
-            ApiError::bad_data(format!(
+            ApiError::bad_request(format!(
                 "{name}: expected seconds since 1970 or a time such as 2026-01-31T12:00:00Z, got {text:?}"
             ))
         };
@@ -101,7 +96,7 @@ impl Call {
         let found = seconds.or_else(|| with_units().map(Duration::from_nanos));
         match found.filter(|duration| !duration.is_zero()) {
             Some(duration) => Ok(Some(duration)),
-            None => Err(ApiError::bad_data(format!(
+            None => Err(ApiError::bad_request(format!(
                 "{name}: expected seconds or a duration such as 1m30s, more than zero, got {text:?}"
             ))),
         }
@@ -113,7 +108,7 @@ impl Call {
             None | Some("0") => Ok(usize::MAX),
             Some(text) => text
                 .parse()
-                .map_err(|_| ApiError::bad_data(format!("limit: expected a whole number, got {text:?}"))),
+                .map_err(|_| ApiError::bad_request(format!("limit: expected a whole number, got {text:?}"))),
         }
     }
 }

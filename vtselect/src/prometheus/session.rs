@@ -1,4 +1,4 @@
-//! A call at work: its plans share a turn, a deadline and a budget of memory.
+//! The session of a call: it turns selections into plans, and their answers into series.
 
 use super::PrometheusApi;
 use super::compute::{Value, compute};
@@ -10,32 +10,22 @@ use super::program::Program;
 use super::request::Call;
 use super::selection::{Prepared, Scale, Selection};
 use super::series::Series;
-use super::shared_plans::{Answered, Together};
-use crate::query::{Asked, Running};
+use super::shared_plans::{Answered, SharedPlans};
+use crate::query::{QueryRequest, QuerySession};
 use common::ids::TenantId;
 use common::query::{Answer, CatalogueQuery, Column, Filter, Groups, Plan, Shape};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Dropping it ends its plans.
-pub(super) struct Asking {
-    running: Running,
-    is_answered: bool,
+pub(super) struct PromqlSession {
+    session: QuerySession,
     tenant: TenantId,
     attributes: Option<Attributes>,
-    together: Arc<Together>,
+    shared_plans: Arc<SharedPlans>,
 }
 
-impl Drop for Asking {
-    fn drop(&mut self) {
-        if !self.is_answered {
-            self.running.context().cancel();
-        }
-        self.running.log_if_slow(!self.is_answered);
-    }
-}
-
-impl Asking {
+impl PromqlSession {
     /// Waits for the call's turn.
     pub(super) async fn begin(api: &PrometheusApi, call: &Call) -> Result<Self, ApiError> {
         Self::new(api, call.tenant, call.duration("timeout")?, call.asked()?).await
@@ -46,20 +36,19 @@ impl Asking {
         api: &PrometheusApi,
         tenant: TenantId,
         timeout: Option<Duration>,
-        asked: Asked,
+        asked: QueryRequest,
     ) -> Result<Self, ApiError> {
         Ok(Self {
-            running: api.runner.begin(tenant, timeout, asked).await?,
-            is_answered: false,
+            session: api.runner.begin(tenant, timeout, asked).await?,
             tenant,
             attributes: None,
-            together: api.together.clone(),
+            shared_plans: api.shared_plans.clone(),
         })
     }
 
     /// The whole answer to a plan.
     async fn ask(&self, plan: Plan) -> Result<Answer, ApiError> {
-        Ok(self.running.whole(plan).await?)
+        Ok(self.session.whole(plan).await?)
     }
 
     /// The groups of a plan, which others may ask at the same time.
@@ -68,14 +57,14 @@ impl Asking {
             let Answer::Groups { groups, .. } = self.ask(plan.clone()).await? else {
                 return Err(ApiError::unexpected());
             };
-            let partial = self.running.is_partial();
+            let partial = self.session.is_partial();
             Ok(Answered { groups, partial })
         };
-        let context = self.running.context();
+        let context = self.session.context();
         // Who may get an answer in part, or not, asks for itself.
         let text = format!("{} {plan:?}", context.is_partial_allowed());
         let answer = tokio::select! {
-            answer = self.together.ask(text, ask) => answer?,
+            answer = self.shared_plans.ask(text, ask) => answer?,
             ended = context.ended() => return Err(ended.into()),
         };
         if answer.partial {
@@ -130,7 +119,7 @@ impl Asking {
         let (metric, is_plain) = (selection.metric, selection.scale == Scale::Latest);
         let prepared = self.prepare(selection).await?;
         let answer = self.groups(&prepared.plan).await?;
-        let series = self.running.work(move |context| {
+        let series = self.session.work(move |context| {
             let mut found = prepared.series(&answer.groups, context)?;
             if is_plain {
                 let names = found.iter_mut().map(|series| &mut series.labels);
@@ -150,7 +139,7 @@ impl Asking {
         let Answer::Groups { groups, .. } = self.ask(prepared.plan.clone()).await? else {
             return Err(ApiError::unexpected());
         };
-        self.running.work(move |_| Ok(prepared.each(&groups, read)?)).await
+        self.session.work(move |_| Ok(prepared.each(&groups, read)?)).await
     }
 
     /// What a program is worth.
@@ -160,14 +149,14 @@ impl Asking {
         for selection in selections {
             selected.push(self.select(selection).await?);
         }
-        self.running
+        self.session
             .work(move |context| compute(&root, &selected, &steps, context))
             .await
     }
 
     /// To be called when all is answered: whether it leaves out what could not be reached.
-    pub(super) fn end(mut self) -> bool {
-        self.is_answered = true;
-        self.running.is_partial()
+    pub(super) fn end(self) -> bool {
+        self.session.answered();
+        self.session.is_partial()
     }
 }

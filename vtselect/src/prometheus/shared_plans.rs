@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The plans that are asked now, by their text, each with the number of calls that ask it.
 #[derive(Default)]
-pub(super) struct Together(Mutex<HashMap<String, (usize, Arc<SharedPlan>)>>);
+pub(super) struct SharedPlans(Mutex<HashMap<String, (usize, Arc<SharedPlan>)>>);
 
 /// What came of a plan.
 #[derive(Default)]
@@ -33,7 +33,7 @@ struct SharedPlan {
 #[derive(Default)]
 struct Batch(Mutex<Option<Arc<Answered>>>);
 
-impl Together {
+impl SharedPlans {
     /// The answer to the plan of this text, which `ask` gets, unless another call does so from now on.
     ///
     /// # Errors
@@ -59,13 +59,13 @@ impl Together {
 
 /// A call that asks a plan. The last one that leaves takes the plan with it.
 struct WaitingCall<'t> {
-    all: &'t Together,
+    all: &'t SharedPlans,
     text: String,
     plan: Arc<SharedPlan>,
 }
 
 impl<'t> WaitingCall<'t> {
-    fn new(all: &'t Together, text: String) -> Self {
+    fn new(all: &'t SharedPlans, text: String) -> Self {
         let mut plans = all.0.lock();
         let (calls, plan) = plans.entry(text.clone()).or_default();
         *calls += 1;
@@ -96,7 +96,7 @@ mod tests {
     /// Calls that ask the same.
     #[derive(Clone)]
     struct Calls {
-        together: Arc<Together>,
+        shared_plans: Arc<SharedPlans>,
         asked: Arc<AtomicUsize>,
         answers: Arc<Semaphore>,
     }
@@ -104,7 +104,7 @@ mod tests {
     impl Calls {
         fn new() -> Self {
             Self {
-                together: Arc::default(),
+                shared_plans: Arc::default(),
                 asked: Arc::default(),
                 answers: Arc::new(Semaphore::new(0)),
             }
@@ -118,13 +118,13 @@ mod tests {
                     calls.answers.acquire().await.unwrap().forget();
                     Ok(Answered::default())
                 };
-                calls.together.ask("plan".to_owned(), ask).await.unwrap()
+                calls.shared_plans.ask("plan".to_owned(), ask).await.unwrap()
             })
         }
 
         /// Waits until so many calls are there.
         async fn are(&self, wanted: usize) {
-            while self.together.0.lock().get("plan").map_or(0, |(calls, _)| *calls) != wanted {
+            while self.shared_plans.0.lock().get("plan").map_or(0, |(calls, _)| *calls) != wanted {
                 yield_now().await;
             }
         }
@@ -149,7 +149,7 @@ mod tests {
             other.await.unwrap();
         }
         assert_eq!(calls.asked.load(Ordering::Relaxed), 2);
-        assert!(calls.together.0.lock().is_empty());
+        assert!(calls.shared_plans.0.lock().is_empty());
     }
 
     #[tokio::test]
@@ -167,7 +167,7 @@ mod tests {
         first.await.unwrap();
         assert!(Arc::ptr_eq(&third.await.unwrap(), &fourth.await.unwrap()));
         assert_eq!(calls.asked.load(Ordering::Relaxed), 2);
-        assert!(calls.together.0.lock().is_empty());
+        assert!(calls.shared_plans.0.lock().is_empty());
     }
 
     #[tokio::test]
@@ -180,6 +180,6 @@ mod tests {
         first.abort();
         calls.answers.add_permits(1);
         second.await.unwrap();
-        assert!(calls.together.0.lock().is_empty());
+        assert!(calls.shared_plans.0.lock().is_empty());
     }
 }

@@ -13,13 +13,13 @@ use tokio::time::Instant;
 const LONG: Duration = Duration::from_secs(2);
 
 /// As many places for queries as for those among them that take long.
-pub(super) struct Places {
+pub(super) struct Admission {
     all: Arc<Semaphore>,
     long: Arc<Semaphore>,
     max_wait: Duration,
 }
 
-impl Places {
+impl Admission {
     /// `most` of each kind. Who comes waits for a place for `max_wait` at most.
     pub(super) fn new(most: usize, max_wait: Duration) -> Self {
         let most = most.min(Semaphore::MAX_PERMITS);

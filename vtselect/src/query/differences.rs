@@ -1,6 +1,6 @@
 //! What sets a selection of spans apart from others: of each field, the values whose shares of both sets differ most.
 
-use super::{Asked, QueryRunner};
+use super::{QueryRequest, QueryRunner};
 use common::contract::QueryError;
 use common::ids::TenantId;
 use common::query::{Answer, Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue, Plan, Shape};
@@ -105,7 +105,11 @@ impl Compared {
 ///
 /// # Errors
 /// Those of the query.
-pub async fn differences(runner: &QueryRunner, compared: &Compared, asked: Asked) -> Result<Differences, QueryError> {
+pub async fn differences(
+    runner: &QueryRunner,
+    compared: &Compared,
+    asked: QueryRequest,
+) -> Result<Differences, QueryError> {
     let whole = runner.run(compared.plan(), asked).await?;
     let Answer::Groups { groups, .. } = whole.answer else {
         return Err(QueryError::Storage(

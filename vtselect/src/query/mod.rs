@@ -2,18 +2,21 @@
 //! client goes away, one mapping of what can go wrong, and answers from a cluster. It knows no query language, but for the looks of
 //! each (`language`), and no storage.
 
+mod admission;
 pub mod cluster;
 pub mod differences;
+mod failure;
 mod language;
 mod partial;
-mod admission;
 mod ranked;
 mod runner;
-mod failure;
+mod session;
 pub mod windows;
 
-pub use language::Language;
-pub use partial::{AllowPartial, Reading, asked_for_partial};
 pub use admission::Turn;
-pub use runner::{Asked, QueryRunner, Running, Whole};
-pub use failure::{grpc_status, http_status, retry_after};
+pub(crate) use failure::{Failure, FailureForm, PlainText};
+pub use language::Language;
+use partial::asked_for_partial;
+pub use partial::{AllowPartial, AnswerKind};
+pub use runner::{QueryAnswer, QueryRequest, QueryRunner};
+pub use session::QuerySession;

@@ -8,7 +8,7 @@ const PARAM: &str = "allow_partial_response";
 
 /// What is asked for, as partial answers matter to it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reading {
+pub enum AnswerKind {
     /// Somebody looks at traces: some are better than none.
     Traces,
     /// Rows and numbers that somebody counts on.
@@ -28,10 +28,10 @@ pub enum AllowPartial {
 
 impl AllowPartial {
     /// Whether a query may be answered in part; `asked` is what its request says.
-    pub fn allows(self, reading: Reading, asked: Option<bool>) -> bool {
+    pub fn allows(self, kind: AnswerKind, asked: Option<bool>) -> bool {
         asked.unwrap_or(match self {
             Self::None => false,
-            Self::Traces => reading == Reading::Traces,
+            Self::Traces => kind == AnswerKind::Traces,
             Self::All => true,
         })
     }
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_request_decides_or_else_the_flag() {
-        use Reading::{Numbers, Traces};
+        use AnswerKind::{Numbers, Traces};
         for (flag, traces, numbers) in [
             (AllowPartial::None, false, false),
             (AllowPartial::Traces, true, false),

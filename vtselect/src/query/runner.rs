@@ -1,18 +1,19 @@
-//! One query from the gate to its whole answer.
+//! The gate of all queries: it gives each request its limits and its turn.
 
-use super::admission::{Places, Turn};
-use super::{AllowPartial, Reading};
+use super::admission::{Admission, Turn};
+use super::{AllowPartial, AnswerKind, Failure, FailureForm, QuerySession, asked_for_partial};
 use crate::SelectConfig;
-use common::contract::{AnswerStream, QueryContext, QueryError, SharedMemory, SpanSource, WaitFor, collect};
+use crate::http::Params;
+use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
 use common::ids::TenantId;
 use common::process::memory_beside;
 use common::query::{Answer, Plan};
-use common::running::{AtWork, Caller, Queries};
+use common::running::{Caller, Queries};
 use common::schedule::WorkPool;
 use common::tenancy::Quotas;
-use futures::TryStreamExt as _;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 /// Runs plans on a source within the configured limits. Shared by all front APIs.
@@ -20,7 +21,7 @@ pub struct QueryRunner {
     source: Arc<dyn SpanSource>,
     pool: Arc<WorkPool>,
     queries: Arc<Queries>,
-    places: Places,
+    admission: Admission,
     memory: Arc<SharedMemory>,
     body_memory: Arc<SharedMemory>,
     max_duration: Duration,
@@ -31,18 +32,35 @@ pub struct QueryRunner {
 
 /// What a client asks.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Asked {
+pub struct QueryRequest {
     pub by: Caller,
     /// As operators shall see it
     pub text: String,
-    pub reading: Reading,
+    pub kind: AnswerKind,
     /// What the request says of partial answers
     pub partial: Option<bool>,
 }
 
+impl QueryRequest {
+    /// With what the request's parameters say of partial answers.
+    pub(crate) fn new<F: FailureForm>(
+        by: &Caller,
+        text: &str,
+        kind: AnswerKind,
+        params: &Params,
+    ) -> Result<Self, Failure<F>> {
+        Ok(Self {
+            by: by.clone(),
+            text: text.to_owned(),
+            kind,
+            partial: asked_for_partial(params).map_err(Failure::bad_request)?,
+        })
+    }
+}
+
 /// The answer to a plan.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Whole {
+pub struct QueryAnswer {
     pub answer: Answer,
     /// Something could not be reached and is left out
     pub partial: bool,
@@ -65,7 +83,7 @@ impl QueryRunner {
             source,
             pool,
             queries: Queries::new(),
-            places: Places::new(most, config.search_max_queue_duration.into()),
+            admission: Admission::new(most, config.search_max_queue_duration.into()),
             body_memory: Arc::new(of_bodies(&memory)),
             memory: Arc::new(memory),
             max_duration: config.max_query_duration(),
@@ -96,14 +114,13 @@ impl QueryRunner {
     }
 
     /// The whole answer to `plan`. Dropping the future cancels the query.
-    pub async fn run(&self, plan: Plan, asked: Asked) -> Result<Whole, QueryError> {
-        let running = self.begin(plan.tenant, None, asked).await?;
-        let _ends = running.context().cancel_on_drop();
-        let answer = running.whole(plan).await;
-        running.log_if_slow(answer.is_err());
-        Ok(Whole {
-            answer: answer?,
-            partial: running.is_partial(),
+    pub async fn run(&self, plan: Plan, asked: QueryRequest) -> Result<QueryAnswer, QueryError> {
+        let session = self.begin(plan.tenant, None, asked).await?;
+        let answer = session.whole(plan).await?;
+        session.answered();
+        Ok(QueryAnswer {
+            answer,
+            partial: session.is_partial(),
         })
     }
 
@@ -113,17 +130,17 @@ impl QueryRunner {
         &self,
         tenant: TenantId,
         timeout: Option<Duration>,
-        asked: Asked,
-    ) -> Result<Running, QueryError> {
+        asked: QueryRequest,
+    ) -> Result<QuerySession, QueryError> {
         let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
-        let mut running = self.listed(tenant, timeout, asked);
-        running.turn = Some(self.turn(tenant, &running.context).await?);
-        Ok(running)
+        let mut session = self.listed(tenant, timeout, asked);
+        session.turn = Some(self.turn(tenant, &session.context).await?);
+        Ok(session)
     }
 
     /// As [`Self::begin`] without a deadline, for requests that last as long as their client. Each round of theirs needs a
     /// turn of its own ([`Self::round`]): a request that waits for news keeps no other one waiting.
-    pub fn begin_endless(&self, tenant: TenantId, asked: Asked) -> Running {
+    pub fn begin_endless(&self, tenant: TenantId, asked: QueryRequest) -> QuerySession {
         self.listed(tenant, ENDLESS, asked)
     }
 
@@ -137,11 +154,11 @@ impl QueryRunner {
     }
 
     /// A query whose time runs from now on.
-    fn listed(&self, tenant: TenantId, timeout: Duration, asked: Asked) -> Running {
+    fn listed(&self, tenant: TenantId, timeout: Duration, asked: QueryRequest) -> QuerySession {
         let context = QueryContext::sharing(timeout, usize::MAX, self.memory.clone());
-        context.allow_partial(self.allow_partial.allows(asked.reading, asked.partial));
-        let Asked { by, text, .. } = asked;
-        Running {
+        context.allow_partial(self.allow_partial.allows(asked.kind, asked.partial));
+        let QueryRequest { by, text, .. } = asked;
+        QuerySession {
             source: self.source.clone(),
             pool: self.pool.clone(),
             tenant,
@@ -149,12 +166,13 @@ impl QueryRunner {
             context,
             slow: self.slow,
             turn: None,
+            is_answered: AtomicBool::new(false),
         }
     }
 
     /// Waits until a query may run, first among those of its tenant.
     async fn turn(&self, tenant: TenantId, query: &QueryContext) -> Result<Turn, QueryError> {
-        let patience = self.places.patience(query);
+        let patience = self.admission.patience(query);
         let until = tokio::time::Instant::now() + patience;
         let among_tenants = match &self.quotas {
             Some(quotas) => {
@@ -166,7 +184,7 @@ impl QueryRunner {
             None => None,
         };
         tokio::select! {
-            turn = self.places.take(query, among_tenants, until) => turn,
+            turn = self.admission.take(query, among_tenants, until) => turn,
             ended = query.ended() => Err(ended),
         }
     }
@@ -181,82 +199,6 @@ fn of_bodies(queries: &SharedMemory) -> SharedMemory {
 
 /// The deadline of what has none.
 const ENDLESS: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-
-/// Runs the plans of one request. Its turn ends when this is dropped.
-pub struct Running {
-    source: Arc<dyn SpanSource>,
-    pool: Arc<WorkPool>,
-    tenant: TenantId,
-    context: QueryContext,
-    at_work: Arc<AtWork>,
-    slow: Duration,
-    turn: Option<Turn>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if self.is_partial() {
-            counter!("vt_partial_responses_total").increment(1);
-        }
-    }
-}
-
-impl Running {
-    /// The limits that all plans of the request share.
-    pub fn context(&self) -> &QueryContext {
-        &self.context
-    }
-
-    /// Whether what was answered so far leaves something out that could not be reached.
-    pub fn is_partial(&self) -> bool {
-        self.context.is_partial()
-    }
-
-    /// The parts of the answer to one plan. Dropping them ends this plan only.
-    pub async fn parts(&self, plan: Plan) -> Result<AnswerStream, QueryError> {
-        let parts = self.source.query(plan, self.context.part()).await;
-        let parts = parts.inspect_err(|error| self.at_work.log_failure(error))?;
-        let at_work = self.at_work.clone();
-        Ok(Box::pin(parts.inspect_err(move |error| at_work.log_failure(error))))
-    }
-
-    /// The whole answer to one plan.
-    pub async fn whole(&self, plan: Plan) -> Result<Answer, QueryError> {
-        let answer = tokio::select! {
-            answer = collect(&*self.source, plan, self.context.part()) => answer,
-            ended = self.context.ended() => Err(ended),
-        };
-        answer.inspect_err(|error| self.at_work.log_failure(error))
-    }
-
-    /// Does what takes long, such as computing with an answer, on the threads that queries share. See [`common::schedule`] on
-    /// how it is written.
-    ///
-    /// # Errors
-    /// That of `work`, and once the request is cancelled or late.
-    pub async fn work<T, E>(&self, work: impl FnOnce(&QueryContext) -> Result<T, E> + Send + 'static) -> Result<T, E>
-    where
-        T: Send + 'static,
-        E: From<QueryError> + Send + 'static,
-    {
-        let context = self.context.clone();
-        let done = self.pool.done(self.tenant, &self.context, move || work(&context));
-        tokio::select! {
-            biased;
-            done = done => done?,
-            // The client need not wait until the work has noticed it.
-            ended = self.context.ended() => Err(ended.into()),
-        }
-    }
-
-    /// Writes a line if the query was slow. To be called when it has ended.
-    pub fn log_if_slow(&self, failed: bool) {
-        if !self.slow.is_zero() && self.context.elapsed() > self.slow {
-            counter!("vt_slow_queries_total").increment(1);
-            self.at_work.log_as_slow(failed);
-        }
-    }
-}
 
 /// Says what the metrics mean, and shows them from the start.
 fn describe() {
@@ -319,11 +261,11 @@ mod tests {
         Plan::catalogue(TenantId::default(), CatalogueQuery::Services)
     }
 
-    fn asked() -> Asked {
-        Asked {
+    fn asked() -> QueryRequest {
+        QueryRequest {
             by: Caller::default(),
             text: "services".to_owned(),
-            reading: Reading::Traces,
+            kind: AnswerKind::Traces,
             partial: None,
         }
     }
@@ -382,10 +324,10 @@ mod tests {
         let refused = runner.begin(TenantId::default(), None, asked()).await;
         assert!(matches!(refused, Err(QueryError::Overloaded(_))));
         drop(turn);
-        let running = runner.begin(TenantId::default(), None, asked()).await.unwrap();
+        let session = runner.begin(TenantId::default(), None, asked()).await.unwrap();
         let refused = runner.round(TenantId::default()).await;
         assert!(matches!(refused, Err(QueryError::Overloaded(_))));
-        drop(running);
+        drop(session);
         assert!(runner.round(TenantId::default()).await.is_ok());
     }
 
@@ -469,8 +411,8 @@ mod tests {
         }
         let left = Instant::now();
         drop(turn);
-        let running = waiting.await.unwrap().unwrap();
-        assert!(running.context().started() <= left);
+        let session = waiting.await.unwrap().unwrap();
+        assert!(session.context().started() <= left);
     }
 
     #[tokio::test]

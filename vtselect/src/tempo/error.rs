@@ -2,79 +2,32 @@
 
 use super::plan::PlanError;
 use super::traceql::ParseError;
-use crate::query::{http_status, retry_after};
-use axum::http::header::RETRY_AFTER;
-use axum::http::{HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
-use common::contract::QueryError;
-use common::rpc_status::Refused;
+use crate::query::{Failure, FailureForm};
+use axum::http::StatusCode;
 use std::fmt::Display;
-use std::time::Duration;
-use tonic::{Code, Status};
 
-/// Longer texts are cut: they may quote a query.
-const MAX_BYTES: usize = 1_000;
 /// Parts of a query are quoted up to this length, so that what follows them is not cut.
 const QUOTED_BYTES: usize = 200;
 
-/// The beginning of a text.
-fn beginning(mut text: String, most: usize) -> String {
-    if text.len() > most {
-        text.truncate(text.floor_char_boundary(most));
-        text.push('…');
-    }
-    text
-}
-
 /// A part of a query, or how it begins.
 pub(super) fn quoted(part: impl Display) -> String {
-    format!("`{}`", beginning(part.to_string(), QUOTED_BYTES))
+    let part = part.to_string();
+    let (shown, rest) = part.split_at(part.floor_char_boundary(QUOTED_BYTES));
+    format!("`{shown}{}`", if rest.is_empty() { "" } else { "…" })
 }
 
 /// A failed call.
+pub(super) type ApiError = Failure<TempoForm>;
+
 #[derive(Debug)]
-pub(super) struct ApiError {
-    status: StatusCode,
-    message: String,
-    retry_after: Option<Duration>,
-}
+pub(super) struct TempoForm;
 
-impl ApiError {
-    pub(super) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self {
-            status,
-            message: beginning(message.into(), MAX_BYTES),
-            retry_after: None,
-        }
-    }
+impl FailureForm for TempoForm {
+    /// Messages may quote a query.
+    const MAX_BYTES: usize = 1_000;
 
-    pub(super) fn bad_request(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, message)
-    }
-
-    pub(super) fn not_found(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::NOT_FOUND, message)
-    }
-
-    /// For answers of another form than the plan's.
-    pub(super) fn unexpected() -> Self {
-        Self::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "storage answered something else than was asked",
-        )
-    }
-
-    fn code(&self) -> Code {
-        match self.status.as_u16() {
-            400 => Code::InvalidArgument,
-            404 => Code::NotFound,
-            422 | 429 => Code::ResourceExhausted,
-            499 => Code::Cancelled,
-            501 => Code::Unimplemented,
-            502 => Code::Unavailable,
-            503 => Code::DeadlineExceeded,
-            _ => Code::Internal,
-        }
+    fn body(failure: &ApiError) -> Vec<u8> {
+        failure.message.clone().into_bytes()
     }
 }
 
@@ -91,36 +44,5 @@ impl From<PlanError> for ApiError {
             PlanError::Invalid(_) => StatusCode::BAD_REQUEST,
         };
         Self::new(status, error.to_string())
-    }
-}
-
-impl From<QueryError> for ApiError {
-    fn from(error: QueryError) -> Self {
-        Self {
-            retry_after: retry_after(&error),
-            ..Self::new(http_status(&error), error.to_string())
-        }
-    }
-}
-
-impl From<ApiError> for Status {
-    fn from(error: ApiError) -> Self {
-        let refused = Refused {
-            retry_after: error.retry_after,
-            ..Refused::new(error.status, error.code(), error.message)
-        };
-        refused.grpc_status()
-    }
-}
-
-impl IntoResponse for ApiError {
-    fn into_response(self) -> Response {
-        let mut response = (self.status, self.message).into_response();
-        if let Some(delay) = self.retry_after {
-            response
-                .headers_mut()
-                .insert(RETRY_AFTER, HeaderValue::from(delay.as_secs()));
-        }
-        response
     }
 }

@@ -1,9 +1,9 @@
 //! Structure across traces: `{A} <<- {B}` are the spans B that link to an A, `{A} ->> {B}` those that an A links to. A store judges one
 //! trace at a time. So the left side is looked up first, and becomes a condition on ids.
 
-use super::session::Asking;
 use super::error::{ApiError, quoted};
 use super::plan::Search;
+use super::session::TempoSession;
 use super::traceql::ast::{
     Body, Combination, Constant, Field, Link, LinkedSides, Metrics, Operator, Query, Scalar, Spanset, Stage,
 };
@@ -30,7 +30,7 @@ type Ids = BTreeMap<TraceId, BTreeSet<SpanId>>;
 
 /// The same query, in which conditions on ids stand for structure across traces.
 pub(super) async fn resolved(
-    asking: &Asking,
+    asking: &TempoSession,
     tenant: TenantId,
     range: TimeRange,
     query: Query,
@@ -48,7 +48,7 @@ pub(super) async fn resolved(
 }
 
 struct Links<'a> {
-    asking: &'a Asking,
+    asking: &'a TempoSession,
     tenant: TenantId,
     range: TimeRange,
 }

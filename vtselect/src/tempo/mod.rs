@@ -4,7 +4,6 @@
 //! Beyond Tempo: the newest traces come first, ids are given in full, numbers compare whatever their type, and a query may ask
 //! for a span's parent, compare the numbers of two queries, and follow links. What is not served yet says so.
 
-mod session;
 mod columns;
 mod error;
 mod handlers;
@@ -17,6 +16,7 @@ mod request;
 mod response;
 mod searching;
 mod segments;
+mod session;
 mod streaming;
 #[cfg(test)]
 mod tests;

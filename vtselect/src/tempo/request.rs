@@ -2,13 +2,13 @@
 //! parameters.
 
 use super::TempoApi;
-use super::session::Asking;
 use super::error::ApiError;
+use super::session::TempoSession;
 use super::traceql::ast::Query;
 use super::traceql::parse;
 use crate::go::duration::{self, DurationError};
 use crate::http::Params;
-use crate::query::{Asked, Language, Reading, Whole, asked_for_partial};
+use crate::query::{AnswerKind, Language, QueryAnswer, QueryRequest};
 use axum::extract::FromRequestParts;
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
@@ -69,26 +69,26 @@ impl Call {
     }
 
     /// Waits for the call's turn. All plans that it asks then share a deadline and a budget of memory.
-    pub(super) async fn begin(&self, api: &TempoApi) -> Result<Asking, ApiError> {
+    pub(super) async fn begin(&self, api: &TempoApi) -> Result<TempoSession, ApiError> {
         self.begin_as(api, self.asked()?).await
     }
 
     /// The same for numbers that somebody counts on.
-    pub(super) async fn begin_counting(&self, api: &TempoApi) -> Result<Asking, ApiError> {
-        let asked = Asked {
-            reading: Reading::Numbers,
+    pub(super) async fn begin_counting(&self, api: &TempoApi) -> Result<TempoSession, ApiError> {
+        let asked = QueryRequest {
+            kind: AnswerKind::Numbers,
             ..self.asked()?
         };
         self.begin_as(api, asked).await
     }
 
-    async fn begin_as(&self, api: &TempoApi, asked: Asked) -> Result<Asking, ApiError> {
-        let running = api.runner.begin(self.tenant, None, asked).await?;
-        Ok(Asking::new(running, self.others.clone()))
+    async fn begin_as(&self, api: &TempoApi, asked: QueryRequest) -> Result<TempoSession, ApiError> {
+        let session = api.runner.begin(self.tenant, None, asked).await?;
+        Ok(TempoSession::new(session, self.others.clone()))
     }
 
     /// The answer to a plan, in part where that is allowed.
-    pub(super) async fn ask(&self, api: &TempoApi, plan: Plan) -> Result<Whole, ApiError> {
+    pub(super) async fn ask(&self, api: &TempoApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
         let mut whole = api.runner.run(plan.clone(), self.asked()?).await?;
         for tenant in &self.others.0 {
             let of_other = Plan {
@@ -103,13 +103,8 @@ impl Call {
         Ok(whole)
     }
 
-    fn asked(&self) -> Result<Asked, ApiError> {
-        Ok(Asked {
-            by: self.by.clone(),
-            text: self.text.clone(),
-            reading: Reading::Traces,
-            partial: asked_for_partial(&self.params).map_err(ApiError::bad_request)?,
-        })
+    fn asked(&self) -> Result<QueryRequest, ApiError> {
+        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
     }
 
     /// A plan about spans of the time range that the request names.

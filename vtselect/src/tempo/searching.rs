@@ -2,7 +2,6 @@
 //! answer before the rest has been read.
 
 use super::TempoApi;
-use super::session::Asking;
 use super::columns;
 use super::error::ApiError;
 use super::links;
@@ -10,6 +9,7 @@ use super::message::SearchResponse;
 use super::plan::{Search, tags};
 use super::request::{Call, traceql};
 use super::response::{Progress, found_trace};
+use super::session::TempoSession;
 use common::contract::QueryError;
 use common::ids::{TenantId, TraceId};
 use common::query::traces::TraceSummary;
@@ -37,7 +37,7 @@ pub(super) enum Answering {
 
 /// A search at work.
 pub(super) struct Searching {
-    asking: Asking,
+    asking: TempoSession,
     tenant: TenantId,
     search: Arc<Search>,
     /// Spans that are given of each set
@@ -154,7 +154,7 @@ impl Searching {
     }
 
     /// The call at work, which is to be ended when all is answered.
-    pub(super) fn into_asking(self) -> Asking {
+    pub(super) fn into_asking(self) -> TempoSession {
         self.asking
     }
 }

@@ -1,7 +1,7 @@
-//! A call that asks several plans: they share a turn, a deadline and a budget of memory, which it keeps until its answer is written.
+//! The session of a call that may be for several tenants: each plan is asked of all of them, and their answers are merged.
 
-use crate::query::Running;
-use common::contract::{CancelOnDrop, QueryContext, QueryError};
+use crate::query::QuerySession;
+use common::contract::{QueryContext, QueryError};
 use common::ids::TraceId;
 use common::query::traces::TraceSummary;
 use common::query::{Answer, Groups, Plan, Shape};
@@ -12,29 +12,23 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 /// A call at work. Dropping it ends its plans.
-pub(super) struct Asking {
-    running: Running,
+pub(super) struct TempoSession {
+    session: QuerySession,
     others: OtherTenants,
-    /// Ends the plans when it is dropped; `None` once all is answered
-    ends: Option<CancelOnDrop>,
 }
 
 /// Parts of an answer with more groups are merged on the threads of queries.
 const INLINE_GROUPS: usize = 1 << 10;
 
-impl Asking {
+impl TempoSession {
     /// For the tenants of its plans, and others together with them.
-    pub(super) fn new(running: Running, others: OtherTenants) -> Self {
-        Self {
-            ends: Some(running.context().cancel_on_drop()),
-            running,
-            others,
-        }
+    pub(super) fn new(session: QuerySession, others: OtherTenants) -> Self {
+        Self { session, others }
     }
 
     /// The limits that all of the call's work has.
     pub(super) fn context(&self) -> &QueryContext {
-        self.running.context()
+        self.session.context()
     }
 
     /// The whole answer to a plan.
@@ -46,7 +40,7 @@ impl Asking {
                     tenant: *tenant,
                     ..plan.clone()
                 };
-                let mut parts = self.running.parts(of_tenant).await?;
+                let mut parts = self.session.parts(of_tenant).await?;
                 while let Some(part) = parts.next().await {
                     whole = self.merged(whole, part?).await?;
                 }
@@ -88,7 +82,7 @@ impl Asking {
         &self,
         work: impl FnOnce() -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, QueryError> {
-        self.running.work(move |_| work()).await
+        self.session.work(move |_| work()).await
     }
 
     /// Has memory counted that the call holds until its end.
@@ -98,15 +92,12 @@ impl Asking {
 
     /// Whether what was answered so far leaves out what could not be reached.
     pub(super) fn is_partial(&self) -> bool {
-        self.running.is_partial()
+        self.session.is_partial()
     }
 
     /// To be called when all is answered, and written.
-    pub(super) fn end(mut self) {
-        if let Some(ends) = self.ends.take() {
-            ends.never();
-        }
-        self.running.log_if_slow(false);
+    pub(super) fn end(self) {
+        self.session.answered();
     }
 }
 
@@ -121,14 +112,5 @@ fn join_summaries(answer: &mut Answer, plan: &Plan) {
             }
         }
         found.extend(known.into_values());
-    }
-}
-
-impl Drop for Asking {
-    fn drop(&mut self) {
-        // It failed, or its client has gone.
-        if self.ends.is_some() {
-            self.running.log_if_slow(true);
-        }
     }
 }

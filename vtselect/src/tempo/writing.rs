@@ -1,7 +1,7 @@
 //! Long answers, as bytes. They are written piece by piece, so that others go on in between, and a call whose client has gone ends. Their
 //! memory is that of the call.
 
-use super::session::Asking;
+use super::session::TempoSession;
 use crate::http::mark_partial;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
@@ -41,7 +41,7 @@ pub(super) fn bytes<M: Message + Serialize>(
 }
 
 /// The answer of a call, which ends.
-pub(super) fn response(asking: Asking, is_protobuf: bool, body: Vec<u8>) -> Response {
+pub(super) fn response(asking: TempoSession, is_protobuf: bool, body: Vec<u8>) -> Response {
     let content_type = match is_protobuf {
         true => "application/protobuf",
         false => "application/json",

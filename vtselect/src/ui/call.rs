@@ -3,12 +3,11 @@
 use super::UiApi;
 use super::error::ApiError;
 use crate::http::{Params, mark_partial};
-use crate::query::{Asked, Reading, Running, asked_for_partial};
+use crate::query::{AnswerKind, QueryRequest, QuerySession};
 use axum::extract::FromRequestParts;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::QueryContext;
 use common::ids::{TenantId, TraceId};
 use common::query::{
     Answer, Column, Filter, Plan, Predicate, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField, TextMatch,
@@ -27,15 +26,6 @@ pub(super) struct Call {
     by: Caller,
     /// Path and parameters
     text: String,
-}
-
-/// Rows of spans, as they came.
-pub(super) struct Rows {
-    pub(super) parts: Vec<RowPart>,
-    /// What the rest of the work is done for: it counts the memory of the parts
-    pub(super) query: QueryContext,
-    /// Something could not be reached and is left out
-    pub(super) partial: bool,
 }
 
 impl Call {
@@ -64,32 +54,29 @@ impl Call {
         }
     }
 
-    fn asked(&self) -> Result<Asked, ApiError> {
-        Ok(Asked {
-            by: self.by.clone(),
-            text: self.text.clone(),
-            reading: Reading::Traces,
-            partial: asked_for_partial(&self.params).map_err(ApiError::bad_request)?,
-        })
+    fn asked(&self) -> Result<QueryRequest, ApiError> {
+        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
     }
 
     /// Begins questions whose answers must lack nothing, whatever the client allows.
-    pub(super) async fn complete(&self, api: &UiApi) -> Result<Running, ApiError> {
-        let asked = Asked {
+    pub(super) async fn complete(&self, api: &UiApi) -> Result<QuerySession, ApiError> {
+        let asked = QueryRequest {
             partial: Some(false),
             ..self.asked()?
         };
         Ok(api.runner.begin(self.tenant, None, asked).await?)
     }
 
-    /// What is wanted of all spans of these traces that `filter` holds for.
+    /// Answers with what is wanted of all spans of these traces that `filter` holds for. `write` makes JSON of the rows, and is told
+    /// whether some could not be reached.
     pub(super) async fn rows(
         &self,
         api: &UiApi,
         traces: &[TraceId],
         filter: Filter,
         projection: Projection,
-    ) -> Result<Rows, ApiError> {
+        write: impl FnOnce(Vec<RowPart>, bool) -> Result<Vec<u8>, ApiError> + Send + 'static,
+    ) -> Result<Response, ApiError> {
         let plan = Plan {
             tenant: self.tenant,
             range: TimeRange::ALL,
@@ -100,14 +87,14 @@ impl Call {
                 limit: None,
             }),
         };
-        let running = api.runner.begin(self.tenant, None, self.asked()?).await?;
-        let answer = running.whole(plan).await;
-        running.log_if_slow(answer.is_err());
-        let (query, partial) = (running.context().clone(), running.is_partial());
-        match answer? {
-            Answer::Rows { parts, .. } => Ok(Rows { parts, query, partial }),
-            _ => Err(ApiError::internal("an answer without rows")),
-        }
+        let session = api.runner.begin(self.tenant, None, self.asked()?).await?;
+        let Answer::Rows { parts, .. } = session.whole(plan).await? else {
+            return Err(ApiError::unexpected());
+        };
+        let partial = session.is_partial();
+        let body = session.work(move |_| write(parts, partial)).await?;
+        session.answered();
+        Ok(json_response(body, partial))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::UiApi;
 use super::call::Call;
 use super::error::ApiError;
-use crate::query::Running;
+use crate::query::QuerySession;
 use common::contract::QueryError;
 use common::ids::TenantId;
 use common::query::{Answer, Column, Filter, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField};
@@ -24,19 +24,18 @@ pub(super) async fn edges(api: &UiApi, call: &Call) -> Result<Option<Edges>, Api
         .program
         .retention()
         .map_or(u64::MAX, |period| period.as_nanos() as u64 + 2 * NANOS_PER_DAY);
-    let running = call.complete(api).await?;
-    let _ends = running.context().cancel_on_drop();
-    let found = find(&running, call.tenant, kept).await;
-    running.log_if_slow(found.is_err());
-    Ok(found?)
+    let session = call.complete(api).await?;
+    let found = find(&session, call.tenant, kept).await?;
+    session.answered();
+    Ok(found)
 }
 
-async fn find(running: &Running, tenant: TenantId, kept: u64) -> Result<Option<Edges>, QueryError> {
-    let newest = start(running, tenant, RowOrder::Newest, TimeRange::ALL).await?;
+async fn find(session: &QuerySession, tenant: TenantId, kept: u64) -> Result<Option<Edges>, QueryError> {
+    let newest = start(session, tenant, RowOrder::Newest, TimeRange::ALL).await?;
     let Some(latest) = newest else { return Ok(None) };
     let mut search = Search::before(latest, kept);
     while let Some(range) = search.asks() {
-        search.learns(range, start(running, tenant, RowOrder::Any, range).await?);
+        search.learns(range, start(session, tenant, RowOrder::Any, range).await?);
     }
     Ok(Some(Edges {
         earliest: search.earliest,
@@ -46,7 +45,7 @@ async fn find(running: &Running, tenant: TenantId, kept: u64) -> Result<Option<E
 
 /// The start of a span that begins in `range`, if there is one.
 async fn start(
-    running: &Running,
+    session: &QuerySession,
     tenant: TenantId,
     order: RowOrder,
     range: TimeRange,
@@ -61,7 +60,7 @@ async fn start(
             limit: Some(1),
         }),
     };
-    let Answer::Rows { parts, .. } = running.whole(plan).await? else {
+    let Answer::Rows { parts, .. } = session.whole(plan).await? else {
         return Err(QueryError::Storage("an answer without rows".to_owned()));
     };
     let parts = parts.iter().filter_map(|part| match part {

@@ -2,7 +2,7 @@
 //! are drawn at once. What else a span has, `spans` gives.
 
 use super::UiApi;
-use super::call::{Call, Rows, json_response};
+use super::call::Call;
 use super::error::ApiError;
 use super::tree::{self, TimelineSpan};
 use crate::http::json;
@@ -41,14 +41,9 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, call: Call) -> Result
     columns.extend(FIELDS.map(Column::Field));
     columns.push(Column::service());
     columns.extend(call.params.all("column").take(MAX_ATTRIBUTES).flat_map(attribute));
-    let Rows { parts, query, partial } = call
-        .rows(&api, &traces, Filter::All, Projection::Columns(columns))
-        .await?;
-    let body = api
-        .runner
-        .pool()
-        .done(call.tenant, &query, move || write(&traces, &parts, partial));
-    Ok(json_response(body.await?, partial))
+    let (wanted, projection) = (traces.clone(), Projection::Columns(columns));
+    let write = move |parts: Vec<RowPart>, partial| Ok(write(&traces, &parts, partial));
+    call.rows(&api, &wanted, Filter::All, projection, write).await
 }
 
 /// Where an attribute may stand. It is named as in LogsQL, or by its key alone: then it is one of the span or of its resource.

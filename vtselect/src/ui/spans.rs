@@ -1,7 +1,7 @@
 //! `spans`: single spans of a trace with all that they have, as OTLP/JSON.
 
 use super::UiApi;
-use super::call::{Call, Rows, json_response, one_of};
+use super::call::{Call, one_of};
 use super::error::ApiError;
 use axum::extract::State;
 use axum::response::Response;
@@ -19,13 +19,9 @@ pub(super) async fn spans(State(api): State<Arc<UiApi>>, call: Call) -> Result<R
     let trace: Vec<TraceId> = call.ids("trace_id", 1)?;
     let wanted: Vec<SpanId> = call.ids("span_id", MAX_SPANS)?;
     let filter = one_of(SpanField::SpanId, &wanted);
-    let Rows { parts, query, partial } = call.rows(&api, &trace, filter, Projection::Spans).await?;
     let trace_id = trace.first().copied().unwrap_or_default();
-    let body = api
-        .runner
-        .pool()
-        .done(call.tenant, &query, move || write(trace_id, parts));
-    Ok(json_response(body.await??, partial))
+    let write = move |parts, _| write(trace_id, parts);
+    call.rows(&api, &trace, filter, Projection::Spans, write).await
 }
 
 fn write(trace_id: TraceId, parts: Vec<RowPart>) -> Result<Vec<u8>, ApiError> {

@@ -10,7 +10,6 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::QueryError;
 use common::query::graph::{CallFunction, Connection, Edge, GraphQuery};
 use common::query::states::State as Known;
 use common::query::{Answer, CatalogueQuery, Filter, FoundTrace, Groups, Plan, Shape};
@@ -82,7 +81,7 @@ pub(super) async fn trace(
     let write = move |found: &[FoundTrace], is_partial| match found.first() {
         Some(found) => json(&span::trace(&found.trace.spans, is_partial)),
         None if is_partial => Err(not_reached()),
-        None => Err(ApiError::new(StatusCode::NOT_FOUND, format!("trace {id} not found"))),
+        None => Err(ApiError::not_found(format!("trace {id} not found"))),
     };
     written(&api, &call, plan, write).await
 }
@@ -159,16 +158,15 @@ async fn written(
     plan: Plan,
     write: impl FnOnce(&[FoundTrace], bool) -> Result<Vec<u8>, ApiError> + Send + 'static,
 ) -> Result<Response, ApiError> {
-    let running = call.begin(api).await?;
-    let _ends = running.context().cancel_on_drop();
-    let answer = running.whole(plan).await;
-    running.log_if_slow(answer.is_err());
-    let (answer, is_partial) = (answer?, running.is_partial());
-    let body = running.work(move |_| match &answer {
+    let session = call.begin(api).await?;
+    let (answer, is_partial) = (session.whole(plan).await?, session.is_partial());
+    let body = session.work(move |_| match &answer {
         Answer::Traces { found, .. } => write(found, is_partial),
-        _ => Err(QueryError::Storage("an answer without traces".to_owned()).into()),
+        _ => Err(ApiError::unexpected()),
     });
-    respond(body.await?, is_partial)
+    let body = body.await?;
+    session.answered();
+    respond(body, is_partial)
 }
 
 /// Whether there is something is not known while something cannot be reached.
@@ -179,7 +177,7 @@ fn not_reached() -> ApiError {
 
 fn json(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {
     let written = serde_json::to_vec(value);
-    written.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+    written.map_err(|error| ApiError::internal(error.to_string()))
 }
 
 fn respond(body: Vec<u8>, is_partial: bool) -> Result<Response, ApiError> {

@@ -5,11 +5,11 @@ use super::departed::Departed;
 use super::hints::HintGate;
 use super::identity::Identity;
 use super::lease::{Grantor, LiveNodes, ReadLease};
+use super::moved_members::Whereabouts;
 use super::peer::{Introduction, Peers};
 use super::propose::Proposer;
 use super::raft::Consensus;
 use super::split_recovery::Rival;
-use super::moved_members::Whereabouts;
 use super::witnesses::{Remembered, Witnesses};
 use common::cluster::{
     AskedLimit, ClusterId, ClusterState, DiskLimit, GivenFlags, Incarnation, Member, MemberState, MoveLimits,

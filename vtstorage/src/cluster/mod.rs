@@ -2,12 +2,12 @@
 //! answer reads, and how marks are lifted. It knows nothing of spans, and outside of [`grpc`]
 //! nothing of sockets: other nodes are [`Peer`]s.
 
-mod forced_recovery;
 mod boot_instant;
 mod config;
 mod core;
 mod departed;
 pub mod disk;
+mod forced_recovery;
 pub mod grpc;
 mod handover;
 mod hints;
@@ -15,6 +15,7 @@ mod identity;
 mod join;
 mod lease;
 pub(crate) mod metadata;
+mod moved_members;
 mod node;
 mod peer;
 mod peer_service;
@@ -26,13 +27,12 @@ mod recall;
 mod reconcilers;
 mod restore;
 mod reunion;
-mod split_recovery;
 mod shortening;
+mod split_recovery;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod moved_members;
 mod witnesses;
 
 pub use self::core::{About, LocalStore, MoveConfig};

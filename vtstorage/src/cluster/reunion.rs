@@ -4,10 +4,10 @@
 //!
 //! As in [`super::forced_recovery`], what a node keeps of the consensus is changed when it is started again.
 
-use super::forced_recovery::{follows, next};
 use super::boot_instant::BootInstant;
 use super::core::Core;
 use super::disk::{Batch, Family, MetaDisk};
+use super::forced_recovery::{follows, next};
 use super::identity;
 use super::raft;
 use super::reach::introductions;

@@ -1,8 +1,8 @@
 //! Two nodes that have both begun the consensus anew after the same loss: both were told to, or one could not see that the other
 //! had. The cluster has split then, and each part would say that all is well as soon as it has given up the other.
 
-use super::forced_recovery::next;
 use super::boot_instant::BootInstant;
+use super::forced_recovery::next;
 use common::cluster::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use std::time::Duration;

@@ -89,8 +89,8 @@ fn set_oldest(state: &mut ClusterState, day: u32) -> Vec<Event> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::{ClusterId, Command, Settings, apply};
     use super::*;
+    use crate::cluster::{ClusterId, Command, Settings, apply};
 
     const TODAY: u32 = 20_000;
     const DAY: u64 = 86_400;

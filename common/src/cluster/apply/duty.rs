@@ -18,8 +18,8 @@ pub(super) fn take(state: &mut ClusterState, taken: &Duty) -> Vec<Event> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::{ClusterId, Settings};
     use super::*;
+    use crate::cluster::{ClusterId, Settings};
 
     #[test]
     fn one_of_several_that_try_gets_it_and_nothing_is_done_again() {

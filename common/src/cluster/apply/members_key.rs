@@ -18,8 +18,8 @@ pub(super) fn share(state: &mut ClusterState, key: &MembersKey, demanded: bool) 
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::{ClusterId, Command, Settings, apply};
     use super::*;
+    use crate::cluster::{ClusterId, Command, Settings, apply};
 
     #[test]
     fn the_first_key_stays_and_is_demanded_later() {

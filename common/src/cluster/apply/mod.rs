@@ -16,12 +16,12 @@ mod settings_tests;
 mod tests;
 mod transfers;
 
-use lost::{admit_loss, forget, forsake_hints, lose_hints, outdate, set_back};
-use reunion::reunite;
 use crate::cluster::state::event::{Applied, Event, when};
 use crate::cluster::state::refused::{Refused, known, member_mut};
 use crate::cluster::{ClusterState, Command, Level, MemberState, NewMember, NodeId, Owners, Placement, PlacementEntry};
 use crate::ids::Epoch;
+use lost::{admit_loss, forget, forsake_hints, lose_hints, outdate, set_back};
+use reunion::reunite;
 use std::collections::BTreeSet;
 
 /// Carries out a command. The version grows by one with each that changes something; the epoch by one with each change

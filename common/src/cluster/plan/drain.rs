@@ -23,8 +23,8 @@ pub fn may_drain(state: &ClusterState, node: NodeId) -> Result<(), Refused> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::{ClusterId, Incarnation, NewMember, Settings};
     use super::*;
+    use crate::cluster::{ClusterId, Incarnation, NewMember, Settings};
 
     fn cluster(copies: u8, members: u64) -> ClusterState {
         let settings = Settings {

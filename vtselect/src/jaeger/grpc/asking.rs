@@ -23,27 +23,12 @@ use futures::stream::{self, BoxStream};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tonic::{Code, Status};
+use tonic::Status;
 
 pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
 /// Clients take messages of 4 MiB at most, as a rule.
 const MESSAGE: usize = 3 << 20;
-
-impl From<ApiError> for Status {
-    fn from(error: ApiError) -> Self {
-        let code = match error.status.as_u16() {
-            400 => Code::InvalidArgument,
-            404 => Code::NotFound,
-            422 | 429 => Code::ResourceExhausted,
-            499 => Code::Cancelled,
-            502 => Code::Unavailable,
-            503 => Code::DeadlineExceeded,
-            _ => Code::Internal,
-        };
-        Self::new(code, error.message)
-    }
-}
 
 /// A search in the words of any of the services.
 #[derive(Default)]

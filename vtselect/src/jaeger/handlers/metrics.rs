@@ -7,7 +7,7 @@ use super::super::params;
 use super::super::service;
 use super::request::Call;
 use crate::http::{json, mark_partial};
-use crate::query::Running;
+use crate::query::QuerySession;
 use crate::query::windows::{WindowSums, WindowTimes, Windows};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
@@ -83,17 +83,16 @@ async fn answer(api: &JaegerApi, call: &Call, measure: Measure) -> Result<Respon
             functions: functions(measure),
         }),
     };
-    let running = call.begin(api).await?;
-    let _ends = running.context().cancel_on_drop();
+    let session = call.begin(api).await?;
     let chart = Chart {
         windows,
         measure,
         by_operation,
     };
-    let body = chart.written(&running, plan).await;
-    running.log_if_slow(body.is_err());
-    let response = ([(CONTENT_TYPE, "application/json")], body?).into_response();
-    Ok(mark_partial(response, running.is_partial()))
+    let body = chart.written(&session, plan).await?;
+    session.answered();
+    let response = ([(CONTENT_TYPE, "application/json")], body).into_response();
+    Ok(mark_partial(response, session.is_partial()))
 }
 
 /// What a call wants to see.
@@ -106,13 +105,13 @@ struct Chart {
 
 impl Chart {
     /// The answer to a plan in Jaeger's JSON.
-    async fn written(self, running: &Running, plan: Plan) -> Result<Vec<u8>, QueryError> {
-        let Answer::Groups { groups, .. } = running.whole(plan).await? else {
+    async fn written(self, session: &QuerySession, plan: Plan) -> Result<Vec<u8>, QueryError> {
+        let Answer::Groups { groups, .. } = session.whole(plan).await? else {
             return Err(QueryError::Storage(
                 "storage answered something else than was asked".into(),
             ));
         };
-        running
+        session
             .work(move |query| self.family(&self.series(&groups, query)?))
             .await
     }

@@ -4,7 +4,7 @@ use super::super::JaegerApi;
 use super::super::envelope::ApiError;
 use super::super::params;
 use crate::http::Params;
-use crate::query::{Asked, Reading, Running, Whole, asked_for_partial};
+use crate::query::{AnswerKind, QueryAnswer, QueryRequest, QuerySession};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use common::ids::TenantId;
@@ -39,22 +39,17 @@ impl Call {
     }
 
     /// The answer to a plan, in part where that is allowed.
-    pub(crate) async fn ask(&self, api: &JaegerApi, plan: Plan) -> Result<Whole, ApiError> {
+    pub(crate) async fn ask(&self, api: &JaegerApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
         Ok(api.runner.run(plan, self.asked()?).await?)
     }
 
     /// Waits for the call's turn, which lasts while its answer is written, too.
-    pub(super) async fn begin(&self, api: &JaegerApi) -> Result<Running, ApiError> {
+    pub(super) async fn begin(&self, api: &JaegerApi) -> Result<QuerySession, ApiError> {
         Ok(api.runner.begin(self.tenant()?, None, self.asked()?).await?)
     }
 
-    fn asked(&self) -> Result<Asked, ApiError> {
-        Ok(Asked {
-            by: self.by.clone(),
-            text: self.text.clone(),
-            reading: Reading::Traces,
-            partial: asked_for_partial(&self.params).map_err(ApiError::bad_request)?,
-        })
+    fn asked(&self) -> Result<QueryRequest, ApiError> {
+        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
     }
 
     /// Whether the answer shall be indented.

@@ -10,7 +10,6 @@ use super::super::search::{self, Wanted};
 use super::request::Call;
 use super::writing::{Form, written};
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::Bytes;
 use common::ids::TraceId;
@@ -71,32 +70,23 @@ pub(crate) struct Found {
 /// The traces of a plan's answer; none of them is empty, which Grafana relies on.
 pub(crate) async fn found(api: &JaegerApi, call: &Call, plan: Plan, form: Form) -> Result<Found, ApiError> {
     let tenant = plan.tenant;
-    let running = call.begin(api).await?;
-    let query = running.context();
-    // Where the client goes away, threads stop to write for it.
-    let _ends = query.cancel_on_drop();
-    let answer = running.whole(plan).await;
-    running.log_if_slow(answer.is_err());
-    let Answer::Traces { found, .. } = answer? else {
-        return Err(ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "an answer without traces",
-        ));
+    let session = call.begin(api).await?;
+    let Answer::Traces { found, .. } = session.whole(plan).await? else {
+        return Err(ApiError::unexpected());
     };
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
-    let partial = running.is_partial();
+    let partial = session.is_partial();
     if partial && form.has_spans_only() {
         adjust::say_incomplete(&mut traces);
     }
-    Ok(Found {
-        traces: written(traces, tenant, query, &form).await?,
-        partial,
-    })
+    let traces = written(traces, tenant, session.context(), &form).await?;
+    session.answered();
+    Ok(Found { traces, partial })
 }
 
 fn broken(error: JoinError) -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+    ApiError::internal(error.to_string())
 }
 
 async fn respond(found: Found, missing: Vec<MissingTrace>, pretty: bool) -> Result<Response, ApiError> {

@@ -9,7 +9,6 @@ use super::request::Call;
 use crate::http::read_body;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use common::ids::TraceId;
 use common::otlp::{decode, json};
@@ -29,13 +28,14 @@ pub(crate) async fn transform(
 ) -> Result<Response, ApiError> {
     let body = read_body(request.into_body(), MAX_BODY, "body").await?;
     // Nothing that is stored is read, but many files at once would take more memory than queries may have.
-    let running = call.begin(&api).await?;
+    let session = call.begin(&api).await?;
     let memory = body.len().saturating_mul(MEMORY_PER_BYTE);
-    running.context().reserve(memory, "converting a file")?;
+    session.context().reserve(memory, "converting a file")?;
     let pretty = call.pretty();
     let written = tokio::task::spawn_blocking(move || write(&body, pretty)).await;
-    let written = written.map_err(|e| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()))?;
-    Ok(json_response(written?))
+    let written = written.map_err(|e| ApiError::internal(e.to_string()))??;
+    session.answered();
+    Ok(json_response(written))
 }
 
 fn write(body: &[u8], pretty: bool) -> Result<Written, ApiError> {

@@ -7,7 +7,6 @@ use super::super::ids::parse_trace_id;
 use super::answer::Failed;
 use super::params;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use common::query::{Order, Plan, Shape};
 use std::sync::Arc;
@@ -44,7 +43,7 @@ pub(super) async fn trace(
 async fn respond(found: Found, pretty: bool) -> Result<Response, Failed> {
     let Found { traces, partial } = found;
     match (traces.is_empty(), partial) {
-        (true, false) => return Err(ApiError::new(StatusCode::NOT_FOUND, "No traces found").into()),
+        (true, false) => return Err(ApiError::not_found("No traces found").into()),
         (true, true) => return Err(ApiError::trace_not_reached().into()),
         (false, _) => {}
     }

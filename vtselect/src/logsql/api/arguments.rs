@@ -22,7 +22,7 @@ use super::error::ApiError;
 use super::multipart;
 use super::window::{Steps, Window};
 use crate::http::{Params, read_body};
-use crate::query::{Asked, Language, Reading, asked_for_partial};
+use crate::query::{AnswerKind, Language, QueryRequest};
 
 /// The largest form that is read.
 const MAX_FORM: usize = 4 << 20;
@@ -70,14 +70,11 @@ impl QueryCall {
 
     /// Who asks, and how the query may be answered: rows and numbers are counted on, unless the query or else the call says
     /// otherwise.
-    pub(super) fn asked(&self) -> Result<Asked, ApiError> {
-        let partial = asked_for_partial(&self.call.params).map_err(ApiError::bad_request)?;
-        Ok(Asked {
-            by: self.call.by.clone(),
-            text: self.query.to_string(),
-            reading: Reading::Numbers,
-            partial: self.query.options.allow_partial_response.or(partial),
-        })
+    pub(super) fn asked(&self) -> Result<QueryRequest, ApiError> {
+        let (call, text) = (&self.call, self.query.to_string());
+        let mut request = QueryRequest::new(&call.by, &text, AnswerKind::Numbers, &call.params)?;
+        request.partial = self.query.options.allow_partial_response.or(request.partial);
+        Ok(request)
     }
 }
 

@@ -26,15 +26,15 @@ pub(super) struct Started {
 impl LogsqlApi {
     /// Waits for the turn of the query.
     pub(super) async fn start(&self, call: &QueryCall, rate_seconds: Option<f64>) -> Result<Started, ApiError> {
-        let running = self.runner.begin(call.call.tenant, call.timeout, call.asked()?).await?;
-        let guard = running.context().cancel_on_drop();
+        let session = self.runner.begin(call.call.tenant, call.timeout, call.asked()?).await?;
+        let guard = session.cancel_with_client();
         let context = RequestContext {
             tenant: call.call.tenant,
             now: call.at.saturating_sub(1),
             rate_seconds,
         };
         Ok(Started {
-            engine: Engine::new(running, Handle::current(), context),
+            engine: Engine::new(session, Handle::current(), context),
             query: call.query.clone(),
             guard,
         })
@@ -52,9 +52,9 @@ impl LogsqlApi {
         let explain = call.call.is_on("explain");
         let limits = engine.limits().clone();
         let answer = self.runner.pool().done(call.call.tenant, &limits, move || {
-            let answer = work(&engine, &query);
-            engine.log_if_slow(answer.is_err());
-            answer.map(|answer| match explain {
+            let answer = work(&engine, &query)?;
+            engine.answered();
+            Ok::<_, ExecError>(match explain {
                 true => engine.report().to_json(&query.to_string(), began.elapsed()),
                 false => answer,
             })

@@ -69,8 +69,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
     let limits = engine.limits().clone();
     let (send, mut chunks) = mpsc::channel(CHUNKS);
     api.runner.pool().run(call.call.tenant, &limits, move || {
-        let failed = produce(&engine, &query, table.as_ref(), &send);
-        engine.log_if_slow(failed);
+        produce(&engine, &query, table.as_ref(), &send);
     });
     let first = tokio::select! {
         biased;
@@ -134,8 +133,8 @@ fn limit(call: &mut QueryCall) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Runs the query and sends its lines; whether it failed.
-fn produce(engine: &Engine, query: &Query, table: Option<&Table>, send: &mpsc::Sender<Chunk>) -> bool {
+/// Runs the query and sends its lines.
+fn produce(engine: &Engine, query: &Query, table: Option<&Table>, send: &mpsc::Sender<Chunk>) {
     let lines = Lines::of(query);
     let mut span_lines = SpanLines::new(engine.streams());
     let mut head = String::new();
@@ -170,9 +169,9 @@ fn produce(engine: &Engine, query: &Query, table: Option<&Table>, send: &mpsc::S
         Ok(()) => Chunk::Last(text.into_inner().into()),
         Err(error) => Chunk::Failed(ApiError::execution(&query.to_string(), error)),
     };
-    // Nobody listens any more where this fails.
-    let _ = hand_over(send, last, engine.limits());
-    result.is_err()
+    if hand_over(send, last, engine.limits()).is_ok() && result.is_ok() {
+        engine.answered();
+    }
 }
 
 /// Gives the client a chunk, and waits while it takes earlier ones.
@@ -224,8 +223,8 @@ fn following(
                                 ApiError::from(QueryError::Unavailable(LATE.into()))
                             }
                         };
-                        let line = format!("{}\n", error.message());
-                        (Ok(line.into()), Next::Break(error.message().to_owned()))
+                        let line = format!("{error}\n");
+                        (Ok(line.into()), Next::Break(error.message))
                     }
                 },
             };

@@ -65,8 +65,8 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
     let refresh = call.call.duration("refresh_interval", "1s")?.max(SECOND / 1_000);
     let history = call.call.duration("start_offset", "5s")?;
     let delay = call.call.duration("offset", "1s")?;
-    let running = api.runner.begin_endless(call.call.tenant, call.asked()?);
-    let guard = running.context().cancel_on_drop();
+    let session = api.runner.begin_endless(call.call.tenant, call.asked()?);
+    let guard = session.cancel_with_client();
     let context = RequestContext {
         tenant: call.call.tenant,
         now: call.at.saturating_sub(1),
@@ -78,7 +78,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
     let tail = Tail {
         runner: api.runner.clone(),
         tenant: call.call.tenant,
-        engine: Engine::new(running, Handle::current(), context),
+        engine: Engine::new(session, Handle::current(), context),
         query: call.query,
         delay,
         history: Some(end.saturating_sub(history)),

@@ -46,7 +46,7 @@ pub(super) struct Cursor<'q> {
     /// What the rows are that a filter at this place looks at.
     pub(super) rows: RowKind,
     /// What the grammar takes and a person hardly means, each with its first token.
-    slips: Vec<(usize, String)>,
+    typos: Vec<(usize, String)>,
 }
 
 /// A place to go back to.
@@ -81,18 +81,18 @@ impl<'q> Cursor<'q> {
             options: Vec::new(),
             copied: 0,
             rows: RowKind::Spans,
-            slips: Vec::new(),
+            typos: Vec::new(),
         }
     }
 
     /// Notes that the text from a token on is hardly meant as the grammar takes it.
-    pub(super) fn slip(&mut self, mark: Mark, reason: String) {
-        self.slips.push((mark.0, reason));
+    pub(super) fn typo(&mut self, mark: Mark, reason: String) {
+        self.typos.push((mark.0, reason));
     }
 
-    /// The first slip, as an error.
-    pub(super) fn first_slip(&self) -> Option<ParseError> {
-        let (at, reason) = self.slips.iter().min_by_key(|(at, _)| *at)?;
+    /// The first typo, as an error.
+    pub(super) fn first_typo(&self) -> Option<ParseError> {
+        let (at, reason) = self.typos.iter().min_by_key(|(at, _)| *at)?;
         Some(self.error_at(Mark(*at), reason.as_str()))
     }
 
@@ -163,8 +163,8 @@ impl<'q> Cursor<'q> {
     pub(super) fn reset(&mut self, mark: Mark) {
         if self.steps_left > 0 {
             self.at = mark.0;
-            while self.slips.last().is_some_and(|(at, _)| *at >= mark.0) {
-                self.slips.pop();
+            while self.typos.last().is_some_and(|(at, _)| *at >= mark.0) {
+                self.typos.pop();
             }
         }
     }
@@ -295,7 +295,7 @@ impl<'q> Cursor<'q> {
         if parts.len() > 1
             && let Some(reason) = signs::in_value(parts)
         {
-            self.slip(Mark(first), reason);
+            self.typo(Mark(first), reason);
         }
         Ok(text)
     }

@@ -150,7 +150,7 @@ pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> 
     }
     if field.is_none() && c.rows == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
         // Spans have no text that it could be found in.
-        c.slip(
+        c.typo(
             mark,
             format!("expected a field in front of an id; write trace_id:={text}"),
         );
@@ -185,11 +185,11 @@ fn after_phrase(c: &mut Cursor<'_>, text: String, field: Option<&str>) -> Result
 
 /// What follows the name of a field.
 fn after_field(c: &mut Cursor<'_>, field: &str) -> Result<Filter> {
-    let (mark, slip) = (c.mark(), typos::after_field(c, field));
+    let (mark, typo) = (c.mark(), typos::after_field(c, field));
     let filter = test_of(c, field)?;
     // What holds for any value holds for every span, whatever the field is.
-    if let Some(reason) = slip.filter(|_| !filter.is_star()) {
-        c.slip(mark, reason);
+    if let Some(reason) = typo.filter(|_| !filter.is_star()) {
+        c.typo(mark, reason);
     }
     Ok(filter)
 }

@@ -4,7 +4,7 @@
 //! Only the language is checked. What cannot be executed is for the planner to refuse.
 //!
 //! The `lexer` cuts a text into tokens, over which the `cursor` moves; `fields` reads the lists that rules share. The rules call
-//! each other, as the language nests: `query`, `filter`, `pipes`, `stats` and their like. `slips` and `unknown` look for what a
+//! each other, as the language nests: `query`, `filter`, `pipes`, `stats` and their like. `typos` and `unknown` look for what a
 //! person hardly means.
 
 mod cursor;
@@ -16,10 +16,10 @@ pub mod pipes;
 mod query;
 mod row_kind;
 mod signs;
-mod typos;
 pub mod stats;
 mod stream;
 mod time_filter;
+mod typos;
 mod unknown;
 
 use super::ParseError;
@@ -61,8 +61,8 @@ pub fn parse_query(text: &str, context: &ParseContext) -> Result<Query> {
 pub fn parse_typed_query(text: &str, context: &ParseContext) -> Result<Query> {
     let checked = |c: &mut Cursor<'_>| {
         let query = query::query(c)?;
-        match c.first_slip() {
-            Some(slip) if c.at_end() => Err(slip),
+        match c.first_typo() {
+            Some(typo) if c.at_end() => Err(typo),
             _ => Ok(query),
         }
     };

@@ -89,7 +89,7 @@ fn range(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
         let (time, text) = time(c)?;
         if is_relative && !before && !after {
             let reason = format!("expected a range of time, found the moment '{text}'; write _time:>={text}");
-            c.slip(mark, reason);
+            c.typo(mark, reason);
         }
         let open = i64::from(strict);
         let start = if before { i64::MIN } else { time.ns.saturating_add(open) };
@@ -128,7 +128,7 @@ fn bracketed(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
     let (to, to_text) = time(c)?;
     if from.ns > to.last_ns {
         let reason = format!("expected the earlier time first, found '{from_text}'; write [{to_text}, {from_text}]");
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
     let closed_right = c.eat("]");
     if !closed_right && !c.eat(")") {

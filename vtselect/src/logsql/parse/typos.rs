@@ -69,7 +69,7 @@ pub(super) fn in_phrase(c: &mut Cursor<'_>, mark: Mark) {
         .or_else(|| words(c, mark))
         .or_else(|| operand(c, mark))
     {
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
 }
 
@@ -147,7 +147,7 @@ pub(super) fn after_label(c: &mut Cursor<'_>, start: Mark, sign: Mark, test: &St
         ),
     };
     let reason = format!("expected the label 'name' or 'resource_attr:service.name', found '{label}'; {hint}");
-    c.slip(start, reason);
+    c.typo(start, reason);
 }
 
 /// The test of a label as one of a field.
@@ -192,7 +192,7 @@ pub(super) fn in_phrase_of(c: &mut Cursor<'_>, mark: Mark, field: &str) {
         _ => return,
     };
     let field = name_here(c, field);
-    c.slip(
+    c.typo(
         mark,
         format!("expected '~' in front of a regular expression, found '=~'; write {field}:~{value}"),
     );
@@ -272,7 +272,7 @@ pub(super) fn without_field(c: &mut Cursor<'_>) {
             "expected a field in front of '{test}'; write {}:{test}",
             name_here(c, field)
         );
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
 }
 
@@ -298,7 +298,7 @@ pub(super) fn at_bar(c: &mut Cursor<'_>) {
         "!=" => format!("!{field}:in({list})"),
         _ => return,
     };
-    c.slip(
+    c.typo(
         mark,
         format!("expected a space around '|' in front of a pipe; for several values write {meant}"),
     );
@@ -308,7 +308,7 @@ pub(super) fn at_bar(c: &mut Cursor<'_>) {
 pub(super) fn as_pipe(c: &mut Cursor<'_>) {
     let other = OTHER_PIPES.iter().find(|(word, _)| c.is(word));
     if let Some((word, meant)) = other.filter(|_| c.rows != RowKind::Any && !c.next_is(":")) {
-        c.slip(c.mark(), format!("expected a pipe, found '{word}'; write {meant}"));
+        c.typo(c.mark(), format!("expected a pipe, found '{word}'; write {meant}"));
     }
 }
 
@@ -334,7 +334,7 @@ pub(super) fn after_sign(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
         || "put a value that begins with it in quotes".to_owned(),
         |meant| format!("write {}:{meant}{value}", Quoted(field)),
     );
-    c.slip(mark, format!("expected one comparison, found '{sign}'; {hint}"));
+    c.typo(mark, format!("expected one comparison, found '{sign}'; {hint}"));
 }
 
 /// Looks at what follows a value: a unit that is apart from its number.
@@ -350,7 +350,7 @@ pub(super) fn after_number(c: &mut Cursor<'_>, mark: Mark) {
     let is_letter = unit.raw.len() == 1 && !["s", "m", "h", "d"].contains(&unit.raw);
     if !is_letter && parse_quantity(&joined).is_some() {
         let reason = format!("expected no space between a number and its unit; write {joined}");
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
 }
 
@@ -384,7 +384,7 @@ pub(super) fn after_star(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
         name_here(c, field),
         InQuotes(&regexp)
     );
-    c.slip(mark, reason);
+    c.typo(mark, reason);
 }
 
 mod messages;

@@ -34,7 +34,7 @@ impl RowFields {
         self.made.extend(made.iter().flatten().cloned());
         for name in read_by(pipe) {
             if let Some(reason) = no_field(&name).filter(|_| !self.made.contains(&name)) {
-                c.slip(c.first_of(mark, &name), reason);
+                c.typo(c.first_of(mark, &name), reason);
             }
         }
         self.are_known = made.is_some();

@@ -19,7 +19,7 @@ use super::super::fields::StreamTexts;
 use super::super::plan::{Grouping, Layout, Planned, Source, at_time_offset, plan};
 use super::super::value::SECOND;
 use super::{PlanRun, Report};
-use crate::query::Running;
+use crate::query::QuerySession;
 
 /// What the queries of a request share.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ pub struct RequestContext {
 pub struct Engine(Arc<EngineInner>);
 
 struct EngineInner {
-    running: Running,
+    session: QuerySession,
     runtime: Handle,
     request: RequestContext,
     report: Mutex<Report>,
@@ -44,10 +44,10 @@ struct EngineInner {
 
 impl Engine {
     /// An engine that waits for storage on `runtime`.
-    pub fn new(running: Running, runtime: Handle, request: RequestContext) -> Self {
+    pub fn new(session: QuerySession, runtime: Handle, request: RequestContext) -> Self {
         let report = Mutex::default();
         Self(Arc::new(EngineInner {
-            running,
+            session,
             runtime,
             request,
             report,
@@ -56,12 +56,12 @@ impl Engine {
 
     /// The limits of the request.
     pub fn limits(&self) -> &QueryContext {
-        self.0.running.context()
+        self.0.session.context()
     }
 
-    /// Writes a line to the log if the request was slow. To be called when it has ended.
-    pub fn log_if_slow(&self, failed: bool) {
-        self.0.running.log_if_slow(failed);
+    /// Notes that the request has its answer.
+    pub fn answered(&self) {
+        self.0.session.answered();
     }
 
     /// What all plans took so far.
@@ -146,7 +146,7 @@ impl Engine {
     ) -> Result<(), ExecError> {
         let started = Instant::now();
         let mut stats = ScanStats::default();
-        let mut parts = self.wait(self.0.running.parts(plan.clone()))??;
+        let mut parts = self.wait(self.0.session.parts(plan.clone()))??;
         while let Some(part) = self.wait(parts.next())? {
             let part = part?;
             add_stats(&mut stats, &part);

@@ -13,11 +13,11 @@ use super::error::ApiError;
 use super::label::Labels;
 use super::lower::Steps;
 use super::metric::NAME;
-use super::program::{Grouping, Node};
+use super::program::{Grouping, Term};
 use super::series::Series;
 use common::contract::QueryContext;
 
-/// What a node is worth.
+/// What a term is worth.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Value {
     /// A number for each point in time
@@ -25,56 +25,56 @@ pub(super) enum Value {
     Vector(Vec<Series>),
 }
 
-/// Computes a node. `selected` are the series of each selection.
+/// Computes a term. `selected` are the series of each selection.
 ///
 /// # Errors
 /// For what cannot be computed with these series, and once the query is over or needs too much memory.
 pub(super) fn compute(
-    node: &Node,
+    term: &Term,
     selected: &[Vec<Series>],
     steps: &Steps,
     context: &QueryContext,
 ) -> Result<Value, ApiError> {
-    let of = |node: &Node| compute(node, selected, steps, context);
-    Ok(match node {
-        Node::Number(number) => Value::Scalar(vec![*number; steps.count]),
-        Node::Time => Value::Scalar((0..steps.count).map(|step| steps.seconds(step)).collect()),
-        Node::Selected(numbers) => {
+    let of = |term: &Term| compute(term, selected, steps, context);
+    Ok(match term {
+        Term::Number(number) => Value::Scalar(vec![*number; steps.count]),
+        Term::Time => Value::Scalar((0..steps.count).map(|step| steps.seconds(step)).collect()),
+        Term::Selected(numbers) => {
             let found = numbers.iter().filter_map(|number| selected.get(*number));
             Value::Vector(found.flatten().cloned().collect())
         }
-        Node::Aggregate(aggregate) => {
+        Term::Aggregate(aggregate) => {
             let series = vector(of(&aggregate.of)?)?;
             Value::Vector(aggregate::aggregate(aggregate, series, steps.count, context)?)
         }
-        Node::Binary(binary) => binary::binary(binary, of(&binary.left)?, of(&binary.right)?)?,
-        Node::Each(how, inner, with) => {
+        Term::Binary(binary) => binary::binary(binary, of(&binary.left)?, of(&binary.right)?)?,
+        Term::Each(how, inner, with) => {
             let with = with.iter().map(of).collect::<Result<_, _>>()?;
             each::each(*how, of(inner)?, with, steps)?
         }
-        Node::Vector(number) => match of(number)? {
+        Term::Vector(number) => match of(number)? {
             Value::Scalar(values) => Value::Vector(vec![without_labels(values.into_iter().map(Some))]),
-            Value::Vector(_) => return Err(ApiError::bad_data("vector() takes a number")),
+            Value::Vector(_) => return Err(ApiError::bad_request("vector() takes a number")),
         },
-        Node::Scalar(series) => scalar(&vector(of(series)?)?, steps.count),
-        Node::Relabelled(how, inner) => Value::Vector(relabel::relabelled(how, vector(of(inner)?)?)?),
-        Node::Absent(labels, inner) => {
+        Term::Scalar(series) => scalar(&vector(of(series)?)?, steps.count),
+        Term::Relabelled(how, inner) => Value::Vector(relabel::relabelled(how, vector(of(inner)?)?)?),
+        Term::Absent(labels, inner) => {
             let absent = absent(&vector(of(inner)?)?, steps.count);
             let labels = labels.clone();
             Value::Vector(absent.map(|series| Series { labels, ..series }).into_iter().collect())
         }
-        Node::OverTime(over) => {
+        Term::OverTime(over) => {
             let series = vector(compute(&over.of, selected, &over.steps, context)?)?;
             Value::Vector(over_time::over_time(over, series)?)
         }
-        Node::Fixed(inner, at) => fixed(compute(inner, selected, at, context)?, steps.count),
+        Term::Fixed(inner, at) => fixed(compute(inner, selected, at, context)?, steps.count),
     })
 }
 
 fn vector(value: Value) -> Result<Vec<Series>, ApiError> {
     match value {
         Value::Vector(series) => Ok(series),
-        Value::Scalar(_) => Err(ApiError::bad_data("expected series, got a number")),
+        Value::Scalar(_) => Err(ApiError::bad_request("expected series, got a number")),
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn relabelled(how: &Relabel, mut series: Vec<Series>) -> Result<Vec<S
         give_way()?;
         how.change(&mut series.labels);
         if !known.insert(series.labels.clone()) {
-            return Err(ApiError::bad_data(
+            return Err(ApiError::bad_request(
                 "several series would have the same labels: sum them up, or keep a label that tells them apart",
             ));
         }

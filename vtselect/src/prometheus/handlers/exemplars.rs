@@ -1,15 +1,15 @@
 //! `query_exemplars`: spans behind the numbers, whose traces people open from a chart.
 
 use super::super::PrometheusApi;
-use super::super::session::Asking;
 use super::super::error::ApiError;
+use super::super::exemplars::{SlowSpan, slowest};
 use super::super::label::Labels;
 use super::super::lower::{Steps, lower};
 use super::super::read::read;
 use super::super::request::Call;
 use super::super::response::{labels, list, number, success};
 use super::super::selection::{Keep, Selection};
-use super::super::exemplars::{SlowSpan, slowest};
+use super::super::session::PromqlSession;
 use crate::http::json;
 use axum::extract::State;
 use axum::response::Response;
@@ -33,7 +33,7 @@ pub(in super::super) async fn exemplars(
         lookback: hour,
     };
     let program = lower(&read(call.required("query")?)?, steps)?;
-    let mut asking = Asking::begin(&api, &call).await?;
+    let mut session = PromqlSession::begin(&api, &call).await?;
     let mut found: BTreeMap<Labels, Vec<(SlowSpan, f64)>> = BTreeMap::new();
     for selection in program.selections {
         // They are shown among the numbers of the metric.
@@ -45,7 +45,7 @@ pub(in super::super) async fn exemplars(
             ..selection
         };
         let width = end.0.saturating_sub(start.0);
-        for (labels, span) in slowest(&mut asking, selection, (end, width)).await? {
+        for (labels, span) in slowest(&mut session, selection, (end, width)).await? {
             let value = span.nanos as f64 / unit;
             let spans = found.entry(labels).or_default();
             // Two metrics of a query often have the same spans: the sum and the count that a mean is made of.
@@ -54,7 +54,7 @@ pub(in super::super) async fn exemplars(
             }
         }
     }
-    let partial = asking.end();
+    let partial = session.end();
     Ok(success(partial, |out| {
         list(out, found.iter(), |out, (series, spans)| {
             out.extend_from_slice(b"{\"seriesLabels\":");

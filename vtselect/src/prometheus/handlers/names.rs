@@ -1,7 +1,6 @@
 //! `series`, `labels` and `label/…/values`: what editors of queries offer.
 
 use super::super::PrometheusApi;
-use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::label::{Attributes, Labels, own_labels};
 use super::super::metric::{BUCKET, Family, METRICS, Metric, NAME, Number, Unit};
@@ -11,6 +10,7 @@ use super::super::response::{self, list, success};
 use super::super::selection::{Keep, Scale, Selection};
 use super::super::selector::{Named, matching};
 use super::super::series::label;
+use super::super::session::PromqlSession;
 use crate::http::json;
 use crate::query::windows::Windows;
 use axum::extract::{Path, State};
@@ -28,7 +28,7 @@ fn named(call: &Call) -> Result<Vec<Named>, ApiError> {
     let mut found = Vec::new();
     for text in call.params.all("match[]") {
         let Expr::VectorSelector(selector) = read(text)? else {
-            return Err(ApiError::bad_data(format!(
+            return Err(ApiError::bad_request(format!(
                 "match[]: expected a selector, got {text:?}"
             )));
         };
@@ -59,17 +59,17 @@ fn selection((metric, matchers): Named, keep: Keep, windows: Windows) -> Selecti
 /// The series of the metrics that are named, which has to be one at least.
 pub(in super::super) async fn series(State(api): State<Arc<PrometheusApi>>, call: Call) -> Result<Response, ApiError> {
     if !call.params.has("match[]") {
-        return Err(ApiError::bad_data("no match[] parameter provided"));
+        return Err(ApiError::bad_request("no match[] parameter provided"));
     }
     let (named, windows, limit) = (named(&call)?, window(&call)?, call.limit()?);
-    let mut asking = Asking::begin(&api, &call).await?;
+    let mut session = PromqlSession::begin(&api, &call).await?;
     // Several parameters may name the same series.
     let mut found: BTreeSet<Labels> = BTreeSet::new();
     for named in named {
-        let series = asking.select(selection(named, Keep::own(), windows)).await?;
+        let series = session.select(selection(named, Keep::own(), windows)).await?;
         found.extend(series.into_iter().map(|series| series.labels));
     }
-    let partial = asking.end();
+    let partial = session.end();
     Ok(success(partial, |out| {
         list(out, found.iter().take(limit), response::labels);
     }))
@@ -81,7 +81,7 @@ pub(in super::super) async fn labels(State(api): State<Arc<PrometheusApi>>, call
     if !call.params.has("match[]") {
         named.extend(METRICS.iter().map(|metric| (metric, vec![Vec::new()])));
     }
-    let mut asking = Asking::begin(&api, &call).await?;
+    let mut session = PromqlSession::begin(&api, &call).await?;
     let mut names = BTreeSet::new();
     // Metrics of one family have the same spans.
     let mut known: Vec<(Named, Option<Attributes>)> = Vec::new();
@@ -92,14 +92,14 @@ pub(in super::super) async fn labels(State(api): State<Arc<PrometheusApi>>, call
             None => {
                 let named = (metric, matchers);
                 let selection = selection(named.clone(), Keep::These(BTreeSet::new()), windows);
-                let attributes = asking.attributes_of(selection).await?;
+                let attributes = session.attributes_of(selection).await?;
                 known.push((named, attributes.clone()));
                 attributes
             }
         };
         names.extend(attributes.iter().flat_map(|attributes| labels_of(metric, attributes)));
     }
-    let partial = asking.end();
+    let partial = session.end();
     Ok(texts(partial, names, limit))
 }
 
@@ -142,15 +142,15 @@ pub(in super::super) async fn label_values(
         let metrics = if own.is_empty() { all.collect() } else { own };
         named.extend(metrics.into_iter().map(|metric| (metric, vec![Vec::new()])));
     }
-    let mut asking = Asking::begin(&api, &call).await?;
+    let mut session = PromqlSession::begin(&api, &call).await?;
     let mut values = BTreeSet::new();
     for (metric, matchers) in without_repeats(named, &name) {
         let keep = Keep::These([name.clone()].into());
-        let found = asking.select(selection((metric, matchers), keep, windows)).await?;
+        let found = session.select(selection((metric, matchers), keep, windows)).await?;
         values.extend(found.iter().map(|series| label(&series.labels, &name).to_owned()));
     }
     values.remove("");
-    let partial = asking.end();
+    let partial = session.end();
     Ok(texts(partial, values, limit))
 }
 

@@ -1,13 +1,13 @@
 //! `query` and `query_range`.
 
 use super::super::PrometheusApi;
-use super::super::session::Asking;
 use super::super::compute::Value;
 use super::super::error::ApiError;
 use super::super::lower::{Steps, lower};
 use super::super::read::read;
 use super::super::request::Call;
 use super::super::response::{instant, range, success_with};
+use super::super::session::PromqlSession;
 use axum::extract::State;
 use axum::response::Response;
 use common::time::UnixNanos;
@@ -55,18 +55,18 @@ fn lookback(call: &Call) -> Result<Duration, ApiError> {
 
 fn steps(call: &Call) -> Result<Steps, ApiError> {
     let time = |name: &str| {
-        let missing = || ApiError::bad_data(format!("the parameter {name} is missing"));
+        let missing = || ApiError::bad_request(format!("the parameter {name} is missing"));
         call.time(name)?.ok_or_else(missing)
     };
     let (first, end) = (time("start")?, time("end")?);
-    let missing = || ApiError::bad_data("the parameter step is missing");
+    let missing = || ApiError::bad_request("the parameter step is missing");
     let step = call.duration("step")?.ok_or_else(missing)?;
     let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);
     let Some(length) = end.0.checked_sub(first.0) else {
-        return Err(ApiError::bad_data("end comes before start"));
+        return Err(ApiError::bad_request("end comes before start"));
     };
     if length / step > MOST_STEPS {
-        return Err(ApiError::bad_data(format!(
+        return Err(ApiError::bad_request(format!(
             "exceeded maximum resolution of {MOST_STEPS} points per timeseries: choose a larger step"
         )));
     }
@@ -82,10 +82,10 @@ fn steps(call: &Call) -> Result<Steps, ApiError> {
 async fn answer(api: Arc<PrometheusApi>, call: &Call, steps: Steps) -> Result<(Value, bool), ApiError> {
     let program = lower(&read(call.required("query")?)?, steps)?;
     let limit = call.limit()?;
-    let mut asking = Asking::begin(&api, call).await?;
-    let mut value = asking.compute(program, steps).await?;
+    let mut session = PromqlSession::begin(&api, call).await?;
+    let mut value = session.compute(program, steps).await?;
     if let Value::Vector(series) = &mut value {
         series.truncate(limit);
     }
-    Ok((value, asking.end()))
+    Ok((value, session.end()))
 }

@@ -69,5 +69,5 @@ pub(in super::super) async fn build_info() -> Response {
 }
 
 pub(in super::super) async fn no_page() -> ApiError {
-    ApiError::not_found()
+    ApiError::not_found("no such call: see docs/metrics.md for what is served")
 }

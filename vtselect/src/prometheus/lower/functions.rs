@@ -3,7 +3,7 @@
 use super::super::error::ApiError;
 use super::super::label::Labels;
 use super::super::metric::NAME;
-use super::super::program::{Aggregate, Aggregator, DatePart, Each, Grouping, Node, Over, Relabel};
+use super::super::program::{Aggregate, Aggregator, DatePart, Each, Grouping, Over, Relabel, Term};
 use super::super::selection::{Keep, Scale};
 use super::{Lowering, bare, label_name, number, text};
 use common::query::regexp::CaptureRegexp;
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::f64::consts::PI;
 
 impl Lowering {
-    pub(super) fn call(&mut self, call: &Call, keep: &Keep) -> Result<Node, ApiError> {
+    pub(super) fn call(&mut self, call: &Call, keep: &Keep) -> Result<Term, ApiError> {
         let arguments: Vec<&Expr> = call.args.args.iter().map(|argument| &**argument).collect();
         let name = call.func.name;
         if let Some(how) = Each::named(name) {
@@ -28,7 +28,7 @@ impl Lowering {
             ("increase", [range]) => self.over_range(range, Scale::Whole, keep),
             ("histogram_quantile", [share, of]) => self.quantile(number(share)?, of, keep),
             ("quantile_over_time", [share, range]) => self.over_time(Over::Quantile(number(share)?), range, keep),
-            ("absent", [of]) => self.absent(of, |lowering| lowering.node(of, &Keep::own())),
+            ("absent", [of]) => self.absent(of, |lowering| lowering.term(of, &Keep::own())),
             ("absent_over_time", [of]) => {
                 self.absent(of, |lowering| lowering.over_time(Over::Present, of, &Keep::own()))
             }
@@ -44,59 +44,59 @@ impl Lowering {
                 };
                 self.relabelled(how, of, keep)
             }
-            ("time", []) => Ok(Node::Time),
-            ("pi", []) => Ok(Node::Number(PI)),
-            ("vector", [number]) => Ok(Node::Vector(Box::new(self.node(number, &Keep::own())?))),
-            ("scalar", [vector]) => Ok(Node::Scalar(Box::new(self.node(vector, &Keep::own())?))),
+            ("time", []) => Ok(Term::Time),
+            ("pi", []) => Ok(Term::Number(PI)),
+            ("vector", [number]) => Ok(Term::Vector(Box::new(self.term(number, &Keep::own())?))),
+            ("scalar", [vector]) => Ok(Term::Scalar(Box::new(self.term(vector, &Keep::own())?))),
             ("sort", [of]) => self.sorted(of, Aggregator::Bottom(usize::MAX), keep),
             ("sort_desc", [of]) => self.sorted(of, Aggregator::Top(usize::MAX), keep),
             (name, _) => Err(ApiError::not_served(format_args!("{name}()"))),
         }
     }
 
-    fn each(&mut self, how: Each, arguments: &[&Expr], keep: &Keep) -> Result<Node, ApiError> {
+    fn each(&mut self, how: Each, arguments: &[&Expr], keep: &Keep) -> Result<Term, ApiError> {
         let (of, with) = match arguments {
             // Parts of the date are those of now.
-            [] => (Node::Vector(Box::new(Node::Time)), Vec::new()),
+            [] => (Term::Vector(Box::new(Term::Time)), Vec::new()),
             [of, with @ ..] => {
-                let of = self.node(of, &keep.with_own())?;
-                let with = with.iter().map(|number| self.node(number, &Keep::own()));
+                let of = self.term(of, &keep.with_own())?;
+                let with = with.iter().map(|number| self.term(number, &Keep::own()));
                 (of, with.collect::<Result<_, _>>()?)
             }
         };
         let with = match with.is_empty() && how == Each::Round {
-            true => vec![Node::Number(1.0)],
+            true => vec![Term::Number(1.0)],
             false => with,
         };
-        Ok(Node::Each(how, Box::new(of), with))
+        Ok(Term::Each(how, Box::new(of), with))
     }
 
     /// All series, ordered as the best of them are.
-    fn sorted(&mut self, of: &Expr, how: Aggregator, keep: &Keep) -> Result<Node, ApiError> {
+    fn sorted(&mut self, of: &Expr, how: Aggregator, keep: &Keep) -> Result<Term, ApiError> {
         let by = Grouping::These(Vec::new());
-        let of = self.node(of, keep)?;
-        Ok(Node::Aggregate(Box::new(Aggregate { how, by, of })))
+        let of = self.term(of, keep)?;
+        Ok(Term::Aggregate(Box::new(Aggregate { how, by, of })))
     }
 
-    fn relabelled(&mut self, how: Relabel, of: &Expr, keep: &Keep) -> Result<Node, ApiError> {
+    fn relabelled(&mut self, how: Relabel, of: &Expr, keep: &Keep) -> Result<Term, ApiError> {
         let (label, from) = match &how {
             Relabel::Replace { label, from, .. } => (label, std::slice::from_ref(from)),
             Relabel::Join { label, from, .. } => (label, from.as_slice()),
         };
         // An attribute of the new label's name would only be overwritten.
         let keep = keep.with_own().but(std::slice::from_ref(label)).and(from);
-        let of = self.node(of, &keep)?;
-        Ok(Node::Relabelled(how, Box::new(of)))
+        let of = self.term(of, &keep)?;
+        Ok(Term::Relabelled(how, Box::new(of)))
     }
 
-    /// `of` is what may be absent, and `part` makes a node of it.
-    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Node, ApiError>) -> Result<Node, ApiError> {
+    /// `of` is what may be absent, and `part` makes a term of it.
+    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
         let labels = match bare(of) {
             Expr::VectorSelector(selector) => labels_of(selector),
             Expr::MatrixSelector(range) => labels_of(&range.vs),
             _ => Labels::new(),
         };
-        Ok(Node::Absent(labels, Box::new(self.gapped(part)?)))
+        Ok(Term::Absent(labels, Box::new(self.gapped(part)?)))
     }
 }
 
@@ -119,7 +119,7 @@ fn texts(of: &[&Expr]) -> Result<Vec<String>, ApiError> {
 
 fn replace(label: &Expr, with: &Expr, from: &Expr, pattern: &Expr) -> Result<Relabel, ApiError> {
     let pattern = text(pattern)?;
-    let wrong = |error| ApiError::bad_data(format!("bad regular expression {pattern:?}: {error}"));
+    let wrong = |error| ApiError::bad_request(format!("bad regular expression {pattern:?}: {error}"));
     Ok(Relabel::Replace {
         label: label_name(label)?,
         with: text(with)?.to_owned(),

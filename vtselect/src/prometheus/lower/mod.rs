@@ -4,7 +4,7 @@ mod functions;
 mod ranges;
 
 use super::error::ApiError;
-use super::program::{Aggregate, Aggregator, Binary, Comparison, Each, Grouping, Many, Node, Operator, Program};
+use super::program::{Aggregate, Aggregator, Binary, Comparison, Each, Grouping, Many, Operator, Program, Term};
 use super::selection::{Keep, Scale, Selection};
 use crate::query::windows::Windows;
 use common::time::UnixNanos;
@@ -70,7 +70,7 @@ pub(super) fn lower(query: &Expr, steps: Steps) -> Result<Program, ApiError> {
         level: 0,
         has_gaps: false,
     };
-    let root = lowering.node(query, &Keep::own())?;
+    let root = lowering.term(query, &Keep::own())?;
     Ok(Program {
         root,
         selections: lowering.selections,
@@ -90,47 +90,47 @@ struct Lowering {
 
 impl Lowering {
     /// `keep` says which labels series of storage need to have here.
-    fn node(&mut self, query: &Expr, keep: &Keep) -> Result<Node, ApiError> {
+    fn term(&mut self, query: &Expr, keep: &Keep) -> Result<Term, ApiError> {
         self.level += 1;
         if self.level > MOST_LEVELS {
-            return Err(ApiError::bad_data(format!(
+            return Err(ApiError::bad_request(format!(
                 "the query is nested deeper than {MOST_LEVELS} levels"
             )));
         }
-        let node = match query {
-            Expr::Paren(inner) => self.node(&inner.expr, keep),
-            Expr::NumberLiteral(number) => Ok(Node::Number(number.val)),
-            Expr::Unary(unary) => Ok(Node::Each(
+        let term = match query {
+            Expr::Paren(inner) => self.term(&inner.expr, keep),
+            Expr::NumberLiteral(number) => Ok(Term::Number(number.val)),
+            Expr::Unary(unary) => Ok(Term::Each(
                 Each::Negate,
-                Box::new(self.node(&unary.expr, &keep.with_own())?),
+                Box::new(self.term(&unary.expr, &keep.with_own())?),
                 Vec::new(),
             )),
             Expr::VectorSelector(selector) => self.select(selector, self.steps.lookback, Scale::Latest, keep),
-            Expr::MatrixSelector(_) => Err(ApiError::bad_data("a range needs rate() or increase() around it")),
+            Expr::MatrixSelector(_) => Err(ApiError::bad_request("a range needs rate() or increase() around it")),
             Expr::Call(call) => self.call(call, keep),
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, keep),
             Expr::Binary(binary) => self.binary(binary, keep),
             Expr::StringLiteral(_) => Err(ApiError::not_served("a text as a result")),
-            Expr::Subquery(_) => Err(ApiError::bad_data(
+            Expr::Subquery(_) => Err(ApiError::bad_request(
                 "a subquery needs a function over time around it, such as max_over_time()",
             )),
             Expr::Extension(_) => Err(ApiError::not_served("this expression")),
         };
         self.level -= 1;
-        node
+        term
     }
 
-    fn aggregate(&mut self, aggregate: &AggregateExpr, keep: &Keep) -> Result<Node, ApiError> {
+    fn aggregate(&mut self, aggregate: &AggregateExpr, keep: &Keep) -> Result<Term, ApiError> {
         let most = || -> Result<usize, ApiError> {
-            let missing = || ApiError::bad_data("topk() and bottomk() need a number of series");
+            let missing = || ApiError::bad_request("topk() and bottomk() need a number of series");
             Ok(number(aggregate.param.as_deref().ok_or_else(missing)?)?.max(0.0) as usize)
         };
         let share = || -> Result<f64, ApiError> {
-            let missing = || ApiError::bad_data("quantile() needs a share, such as 0.95");
+            let missing = || ApiError::bad_request("quantile() needs a share, such as 0.95");
             number(aggregate.param.as_deref().ok_or_else(missing)?)
         };
         let label = || -> Result<String, ApiError> {
-            let missing = || ApiError::bad_data("count_values() needs the name of a label");
+            let missing = || ApiError::bad_request("count_values() needs the name of a label");
             label_name(aggregate.param.as_deref().ok_or_else(missing)?)
         };
         let how = match aggregate.op.id() {
@@ -162,11 +162,11 @@ impl Lowering {
             (_, Grouping::These(labels)) => Keep::own().and(labels),
             (_, Grouping::AllBut(labels)) => keep.with_own().but(labels),
         };
-        let of = self.node(&aggregate.expr, &keep)?;
-        Ok(Node::Aggregate(Box::new(Aggregate { how, by, of })))
+        let of = self.term(&aggregate.expr, &keep)?;
+        Ok(Term::Aggregate(Box::new(Aggregate { how, by, of })))
     }
 
-    fn binary(&mut self, binary: &BinaryExpr, keep: &Keep) -> Result<Node, ApiError> {
+    fn binary(&mut self, binary: &BinaryExpr, keep: &Keep) -> Result<Term, ApiError> {
         let modifier = binary.modifier.as_ref();
         let how = operator(binary.op, modifier.is_some_and(|modifier| modifier.return_bool))?;
         if modifier.is_some_and(|modifier| modifier.fill_values != Default::default()) {
@@ -187,10 +187,10 @@ impl Lowering {
             Many::Left(taken) => (both.clone().but(taken), both.and(taken)),
             Many::Right(taken) => (both.clone().and(taken), both.but(taken)),
         };
-        Ok(Node::Binary(Box::new(Binary {
+        Ok(Term::Binary(Box::new(Binary {
             how,
-            left: self.node(&binary.lhs, &left)?,
-            right: self.node(&binary.rhs, &right)?,
+            left: self.term(&binary.lhs, &left)?,
+            right: self.term(&binary.rhs, &right)?,
             matching,
             many,
         })))
@@ -236,20 +236,20 @@ fn bare(mut query: &Expr) -> &Expr {
 }
 
 fn number(query: &Expr) -> Result<f64, ApiError> {
-    let other = || ApiError::bad_data(format!("expected a number, got {query}"));
+    let other = || ApiError::bad_request(format!("expected a number, got {query}"));
     constant(query, MOST_LEVELS).ok_or_else(other)
 }
 
 fn text(query: &Expr) -> Result<&str, ApiError> {
     match bare(query) {
         Expr::StringLiteral(text) => Ok(&text.val),
-        other => Err(ApiError::bad_data(format!("expected a text, got {other}"))),
+        other => Err(ApiError::bad_request(format!("expected a text, got {other}"))),
     }
 }
 
 fn label_name(query: &Expr) -> Result<String, ApiError> {
     match text(query)? {
-        "" => Err(ApiError::bad_data("the name of a label is empty")),
+        "" => Err(ApiError::bad_request("the name of a label is empty")),
         name => Ok(name.to_owned()),
     }
 }

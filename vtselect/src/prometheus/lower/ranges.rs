@@ -2,7 +2,7 @@
 
 use super::super::error::ApiError;
 use super::super::metric::{BUCKET, Number};
-use super::super::program::{Each, Node, Over, OverTime};
+use super::super::program::{Each, Over, OverTime, Term};
 use super::super::selection::{Keep, Scale, Selection};
 use super::super::selector::named;
 use super::{Lowering, Steps, bare};
@@ -27,13 +27,16 @@ impl Lowering {
         width: Duration,
         scale: Scale,
         keep: &Keep,
-    ) -> Result<Node, ApiError> {
+    ) -> Result<Term, ApiError> {
         self.at(selector.at.as_ref(), |lowering| {
             let mut selected = Vec::new();
             for (metric, matchers) in named(selector)? {
                 let is_histogram = matches!(metric.number, Number::Buckets(_));
                 if matches!(scale, Scale::Quantile(_)) && !is_histogram {
-                    return Err(ApiError::bad_data(format!("{} is no histogram's _bucket", metric.name)));
+                    return Err(ApiError::bad_request(format!(
+                        "{} is no histogram's _bucket",
+                        metric.name
+                    )));
                 }
                 selected.push(lowering.number_of(Selection {
                     metric,
@@ -48,7 +51,7 @@ impl Lowering {
                     has_gaps: lowering.has_gaps,
                 }));
             }
-            Ok(Node::Selected(selected))
+            Ok(Term::Selected(selected))
         })
     }
 
@@ -65,8 +68,8 @@ impl Lowering {
     fn at(
         &mut self,
         time: Option<&AtModifier>,
-        part: impl FnOnce(&mut Self) -> Result<Node, ApiError>,
-    ) -> Result<Node, ApiError> {
+        part: impl FnOnce(&mut Self) -> Result<Term, ApiError>,
+    ) -> Result<Term, ApiError> {
         let first = match time {
             None => return part(self),
             Some(AtModifier::Start) => self.whole.first,
@@ -84,22 +87,22 @@ impl Lowering {
             ..self.steps
         };
         let outer = mem::replace(&mut self.steps, only);
-        let node = part(self);
+        let term = part(self);
         self.steps = outer;
-        Ok(Node::Fixed(Box::new(node?), only))
+        Ok(Term::Fixed(Box::new(term?), only))
     }
 
-    pub(super) fn over_range(&mut self, range: &Expr, scale: Scale, keep: &Keep) -> Result<Node, ApiError> {
+    pub(super) fn over_range(&mut self, range: &Expr, scale: Scale, keep: &Keep) -> Result<Term, ApiError> {
         match bare(range) {
             Expr::MatrixSelector(range) => self.select(&range.vs, range.range, scale, keep),
-            _ => Err(ApiError::bad_data(
+            _ => Err(ApiError::bad_request(
                 "rate() and increase() of a subquery are not served: numbers of spans are no counters. sum_over_time() adds them up",
             )),
         }
     }
 
     /// `…_over_time()` of a subquery, or of a metric where that says something of spans.
-    pub(super) fn over_time(&mut self, how: Over, range: &Expr, keep: &Keep) -> Result<Node, ApiError> {
+    pub(super) fn over_time(&mut self, how: Over, range: &Expr, keep: &Keep) -> Result<Term, ApiError> {
         match (bare(range), how) {
             (Expr::Subquery(query), _) => self.subquery(how, query, keep),
             (Expr::MatrixSelector(range), Over::Last) => {
@@ -109,9 +112,9 @@ impl Lowering {
                 let of =
                     self.gapped(|lowering| lowering.select(&range.vs, range.range, Scale::Whole, &keep.with_own()))?;
                 // Where there is a number, it is above 0.
-                Ok(Node::Each(Each::Sign, Box::new(of), Vec::new()))
+                Ok(Term::Each(Each::Sign, Box::new(of), Vec::new()))
             }
-            (metric, _) => Err(ApiError::bad_data(format!(
+            (metric, _) => Err(ApiError::bad_request(format!(
                 "a function of the samples of {metric} is not served: spans have none. Take a subquery of rates, as in \
                  max_over_time(rate(…[5m])[1h:1m])"
             ))),
@@ -119,14 +122,14 @@ impl Lowering {
     }
 
     /// What `part` is where windows without spans have no value: see [`Selection::has_gaps`].
-    pub(super) fn gapped(&mut self, part: impl FnOnce(&mut Self) -> Result<Node, ApiError>) -> Result<Node, ApiError> {
+    pub(super) fn gapped(&mut self, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
         let outer = mem::replace(&mut self.has_gaps, true);
-        let node = part(self);
+        let term = part(self);
         self.has_gaps = outer;
-        node
+        term
     }
 
-    fn subquery(&mut self, how: Over, query: &SubqueryExpr, keep: &Keep) -> Result<Node, ApiError> {
+    fn subquery(&mut self, how: Over, query: &SubqueryExpr, keep: &Keep) -> Result<Term, ApiError> {
         self.at(query.at.as_ref(), |lowering| {
             let windows = lowering.steps.windows(query.range, query.offset.as_ref());
             let step = query.step.unwrap_or(SUBQUERY_STEP);
@@ -138,7 +141,7 @@ impl Lowering {
             let last = windows.first_end.0.saturating_add(last);
             let more = last.saturating_sub(first) / step;
             if more >= MOST_SUBQUERY_STEPS {
-                return Err(ApiError::bad_data(format!(
+                return Err(ApiError::bad_request(format!(
                     "a subquery has more than {MOST_SUBQUERY_STEPS} points in time: give it a larger step, as in [1d:5m]"
                 )));
             }
@@ -149,15 +152,15 @@ impl Lowering {
                 ..lowering.steps
             };
             let outer = mem::replace(&mut lowering.steps, steps);
-            let of = lowering.node(&query.expr, &keep.with_own());
+            let of = lowering.term(&query.expr, &keep.with_own());
             lowering.steps = outer;
             let of = of?;
-            Ok(Node::OverTime(Box::new(OverTime { how, of, steps, windows })))
+            Ok(Term::OverTime(Box::new(OverTime { how, of, steps, windows })))
         })
     }
 
     /// A quantile of the values themselves, not of what buckets leave of them.
-    pub(super) fn quantile(&mut self, share: f64, of: &Expr, keep: &Keep) -> Result<Node, ApiError> {
+    pub(super) fn quantile(&mut self, share: f64, of: &Expr, keep: &Keep) -> Result<Term, ApiError> {
         let without_buckets = |labels: &Vec<String>| {
             let labels = labels.iter().filter(|label| *label != BUCKET);
             Keep::These(labels.cloned().collect())
@@ -179,7 +182,7 @@ impl Lowering {
             Expr::Call(call) if ["rate", "irate", "increase"].contains(&call.func.name) => {
                 match call.args.args.first() {
                     Some(range) => self.over_range(range, scale, &keep),
-                    None => Err(ApiError::bad_data("a function without its argument")),
+                    None => Err(ApiError::bad_request("a function without its argument")),
                 }
             }
             _ => Err(ApiError::not_served(

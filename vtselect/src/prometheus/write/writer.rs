@@ -8,12 +8,12 @@ use super::rules::{Rule, Rules};
 use super::totals::{Totals, first_begin};
 use super::turns::Turns;
 use crate::prometheus::PrometheusApi;
-use crate::prometheus::session::Asking;
 use crate::prometheus::compute::Value;
 use crate::prometheus::label::Labels;
 use crate::prometheus::lower::{Steps, lower};
 use crate::prometheus::read::read;
-use crate::query::{Asked, Reading};
+use crate::prometheus::session::PromqlSession;
+use crate::query::{AnswerKind, QueryRequest};
 use common::reload::Reloaded;
 use common::running::Caller;
 use common::time::UnixNanos;
@@ -211,18 +211,18 @@ impl Writer {
             lookback: interval,
         };
         let text = rule.query(interval);
-        let asked = Asked {
+        let asked = QueryRequest {
             by: Caller::default(),
             text: text.clone(),
-            reading: Reading::Numbers,
+            kind: AnswerKind::Numbers,
             // What is written stays.
             partial: Some(false),
         };
         let answer = async {
             let program = lower(&read(&text)?, steps)?;
-            let mut asking = Asking::new(&self.api, self.rules.tenant, None, asked).await?;
-            let value = asking.compute(program, steps).await?;
-            asking.end();
+            let mut session = PromqlSession::new(&self.api, self.rules.tenant, None, asked).await?;
+            let value = session.compute(program, steps).await?;
+            session.end();
             Ok::<_, crate::prometheus::error::ApiError>(value)
         };
         let series = match answer.await.map_err(|error| of_rule(&error))? {

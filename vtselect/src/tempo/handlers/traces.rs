@@ -180,6 +180,5 @@ pub(super) async fn written(
 
 fn spans_json(spans: &[Span]) -> Result<String, ApiError> {
     let message = protobuf(by_origin(spans));
-    resource_spans_json(&message, JsonForm::Protobuf)
-        .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+    resource_spans_json(&message, JsonForm::Protobuf).map_err(|error| ApiError::internal(error.to_string()))
 }

@@ -1,7 +1,6 @@
 //! From the answers of storage to Tempo's messages. Series may be many and long: all of it is done on the threads of queries.
 
 use super::super::TempoApi;
-use super::super::session::Asking;
 use super::super::error::ApiError;
 use super::super::links;
 use super::super::message::any_value::Value;
@@ -11,6 +10,7 @@ use super::super::message::{
 };
 use super::super::request::Call;
 use super::super::response::Progress;
+use super::super::session::TempoSession;
 use super::super::traceql::ast::{Body, Function, Metrics, Query};
 use super::Intervals;
 use super::combine::{by_labels, combined};
@@ -44,7 +44,7 @@ pub(super) async fn answered<T: Send + 'static>(
     call: &Call,
     kind: QueryKind,
     make: impl FnOnce(Answered) -> Result<T, QueryError> + Send + 'static,
-) -> Result<(T, Asking), ApiError> {
+) -> Result<(T, TempoSession), ApiError> {
     let request = Request::new(call, kind)?;
     let asking = call.begin_counting(api).await?;
     let query = Query {

@@ -1,7 +1,7 @@
 //! What storage answers for each function of a query over time, and the series that this makes.
 
-use super::super::session::Asking;
 use super::super::error::ApiError;
+use super::super::session::TempoSession;
 use super::super::traceql::ast::{Function, Metrics};
 use super::differences::{Differences, ValueCounts};
 use super::exemplars::Exemplars;
@@ -36,7 +36,7 @@ pub(super) enum FunctionAnswer {
 impl FunctionAnswer {
     /// Asks for all functions of a query at once. They come in its order.
     pub(super) async fn ask_all(
-        asking: &Asking,
+        asking: &TempoSession,
         tenant: TenantId,
         metrics: &Metrics,
         request: &Request,
@@ -55,7 +55,7 @@ impl FunctionAnswer {
     }
 
     async fn ask(
-        asking: &Asking,
+        asking: &TempoSession,
         tenant: TenantId,
         call: FunctionCall<'_>,
         request: &Request,
@@ -114,12 +114,12 @@ impl FunctionAnswer {
 
 /// The questions of a `compare()`, which follow from each other.
 struct Questions<'a> {
-    asking: &'a Asking,
+    asking: &'a TempoSession,
     stats: ScanStats,
 }
 
 impl<'a> Questions<'a> {
-    fn new(asking: &'a Asking) -> Self {
+    fn new(asking: &'a TempoSession) -> Self {
         let stats = ScanStats::default();
         Self { asking, stats }
     }

@@ -3,9 +3,9 @@
 use super::ask::{ask_around, ask_at};
 use super::{JOINING, ROUND, Search, UNHEARD, Waiting, find_members};
 use crate::cluster::core::Core;
+use crate::cluster::moved_members::former;
 use crate::cluster::peer::LeaseOutcome;
 use crate::cluster::reconcilers::lease_request;
-use crate::cluster::moved_members::former;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

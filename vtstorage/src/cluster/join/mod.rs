@@ -6,9 +6,9 @@ mod decide;
 mod names;
 
 use super::core::Core;
+use super::moved_members::former;
 use super::peer::{Introduction, PeerError};
 use super::reconcilers;
-use super::moved_members::former;
 use ask::{Answers, ask_around, ask_at};
 use common::cluster::{ClusterId, Command, Member, NewMember, NodeId, Settings, place};
 use decide::{Step, next_step};

@@ -3,12 +3,13 @@
 mod marks;
 mod stop;
 
-use super::forced_recovery;
 use super::boot_instant::BootInstant;
 use super::core::{About, Core, LocalStore, MoveConfig};
 use super::disk::{self, MetaDisk};
+use super::forced_recovery;
 use super::identity::Identity;
 use super::join::{self, Search};
+use super::moved_members::Whereabouts;
 use super::peer::{Introduction, Peer, Peers};
 use super::propose::{Done, ProposeError, Proposer};
 use super::raft::{Consensus, ConsensusConfig, ConsensusView};
@@ -16,7 +17,6 @@ use super::reach::reached;
 use super::recall::{look_again, recall};
 use super::reconcilers;
 use super::reunion;
-use super::moved_members::Whereabouts;
 use super::witnesses::{self, Witnesses};
 use common::cluster::{ClusterId, ClusterState, Command, Copies, Duty, NodeId, copies};
 use common::contract::WriteError;

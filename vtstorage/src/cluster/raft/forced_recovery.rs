@@ -3,8 +3,8 @@
 use super::log::{ENTRY, PURGED, decode, encode};
 use super::machine::{APPLIED, Applied, STATE};
 use super::types::StoredMembership;
-use crate::cluster::forced_recovery::Beginning;
 use crate::cluster::disk::{Batch, Family, MetaDisk};
+use crate::cluster::forced_recovery::Beginning;
 use common::cluster::{ClusterId, ClusterState, Command, NodeId, PlacementEntry, Refused, Slot, SlotSet, apply, place};
 use common::ids::Epoch;
 use openraft::{BasicNode, Membership};

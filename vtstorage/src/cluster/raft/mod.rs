@@ -1,10 +1,10 @@
 //! The consensus of the storage nodes over the cluster's state. Everything of the consensus library stays in here;
 //! outside there is [`Consensus`].
 
-mod forced_recovery;
 mod confirmed;
 mod consensus;
 mod contacts;
+mod forced_recovery;
 mod leaders;
 mod log;
 mod machine;
@@ -16,9 +16,9 @@ mod restore;
 mod tests;
 mod types;
 
-pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
 pub(crate) use consensus::Consensus;
 pub use consensus::{ConsensusConfig, ConsensusError, ConsensusView};
+pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
 pub(crate) use recall::{put_next_vote, put_recalled};
 pub use reply::Reply;
 #[cfg(test)]

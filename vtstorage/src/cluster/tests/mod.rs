@@ -1,8 +1,8 @@
 //! Nodes in one process that come into a cluster, fail and come back.
 
-mod forced_recovery;
 mod copies;
 mod ended;
+mod forced_recovery;
 mod majority;
 mod marks;
 mod moved;

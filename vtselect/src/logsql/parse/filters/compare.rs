@@ -117,7 +117,7 @@ pub(super) fn range(c: &mut Cursor<'_>) -> Result<Option<FieldTest>> {
     if min > max {
         let reason =
             format!("expected the smaller number first, found '{min_text}'; write range[{max_text}, {min_text}]");
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
     let closed_right = c.eat("]");
     if !closed_right {

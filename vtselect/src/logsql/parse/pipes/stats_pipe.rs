@@ -164,7 +164,7 @@ fn group_by(c: &mut Cursor<'_>) -> Result<GroupBy> {
         if by.is_none() {
             return Err(c.error_at(mark, reason));
         }
-        c.slip(mark, reason);
+        c.typo(mark, reason);
     }
     by.ok_or_else(|| {
         c.error_at(

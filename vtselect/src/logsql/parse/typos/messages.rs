@@ -44,7 +44,7 @@ pub(in super::super) fn in_message(c: &mut Cursor<'_>, mark: Mark, field: Option
             )
         }
     };
-    c.slip(mark, reason);
+    c.typo(mark, reason);
 }
 
 /// Whether the message that rows have passes the test, if there is any. Pipes may have removed it.

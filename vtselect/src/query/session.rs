@@ -1,0 +1,105 @@
+//! One request of any query API, from its turn to its end. However it ends, it ends here: its plans are cancelled unless it was
+//! answered, and it is logged if it was slow.
+
+use super::admission::Turn;
+use common::contract::{AnswerStream, CancelOnDrop, QueryContext, QueryError, SpanSource, collect};
+use common::ids::TenantId;
+use common::query::{Answer, Plan};
+use common::running::AtWork;
+use common::schedule::WorkPool;
+use futures::TryStreamExt as _;
+use metrics::counter;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// Runs the plans of one request, which share its turn, its deadline and its memory. Keep it until the answer is written, and say
+/// [`Self::answered`] then: dropped without that, it has failed or lost its client.
+pub struct QuerySession {
+    pub(super) source: Arc<dyn SpanSource>,
+    pub(super) pool: Arc<WorkPool>,
+    pub(super) tenant: TenantId,
+    pub(super) context: QueryContext,
+    pub(super) at_work: Arc<AtWork>,
+    /// It is logged if it takes longer; never where this is zero
+    pub(super) slow: Duration,
+    pub(super) turn: Option<Turn>,
+    pub(super) is_answered: AtomicBool,
+}
+
+impl Drop for QuerySession {
+    fn drop(&mut self) {
+        let failed = !*self.is_answered.get_mut();
+        if failed {
+            self.context.cancel();
+        }
+        if self.is_partial() {
+            counter!("vt_partial_responses_total").increment(1);
+        }
+        // Without a turn it was refused, which is counted apart, or it is endless, and so long by its nature.
+        if self.turn.is_some() && !self.slow.is_zero() && self.context.elapsed() > self.slow {
+            counter!("vt_slow_queries_total").increment(1);
+            self.at_work.log_as_slow(failed);
+        }
+    }
+}
+
+impl QuerySession {
+    /// The limits that all plans of the request share.
+    pub fn context(&self) -> &QueryContext {
+        &self.context
+    }
+
+    /// Whether what was answered so far leaves something out that could not be reached.
+    pub fn is_partial(&self) -> bool {
+        self.context.is_partial()
+    }
+
+    /// The parts of the answer to one plan. Dropping them ends this plan only.
+    pub async fn parts(&self, plan: Plan) -> Result<AnswerStream, QueryError> {
+        let parts = self.source.query(plan, self.context.part()).await;
+        let parts = parts.inspect_err(|error| self.at_work.log_failure(error))?;
+        let at_work = self.at_work.clone();
+        Ok(Box::pin(parts.inspect_err(move |error| at_work.log_failure(error))))
+    }
+
+    /// The whole answer to one plan.
+    pub async fn whole(&self, plan: Plan) -> Result<Answer, QueryError> {
+        let answer = tokio::select! {
+            answer = collect(&*self.source, plan, self.context.part()) => answer,
+            ended = self.context.ended() => Err(ended),
+        };
+        answer.inspect_err(|error| self.at_work.log_failure(error))
+    }
+
+    /// Does what takes long, such as computing with an answer, on the threads that queries share. See [`common::schedule`] on
+    /// how it is written.
+    ///
+    /// # Errors
+    /// That of `work`, and once the request is cancelled or late.
+    pub async fn work<T, E>(&self, work: impl FnOnce(&QueryContext) -> Result<T, E> + Send + 'static) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<QueryError> + Send + 'static,
+    {
+        let context = self.context.clone();
+        let done = self.pool.done(self.tenant, &self.context, move || work(&context));
+        tokio::select! {
+            biased;
+            done = done => done?,
+            // The client need not wait until the work has noticed it.
+            ended = self.context.ended() => Err(ended.into()),
+        }
+    }
+
+    /// Notes that the request has its answer.
+    pub fn answered(&self) {
+        self.is_answered.store(true, Ordering::Relaxed);
+    }
+
+    /// For a session that is handed to a thread, which keeps it although the client has gone: what waits for the client holds this
+    /// in its place.
+    pub fn cancel_with_client(&self) -> CancelOnDrop {
+        self.context.cancel_on_drop()
+    }
+}
