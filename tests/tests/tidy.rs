@@ -79,6 +79,17 @@ const ROOMS: &[(&str, &str)] = &[
 const NEUTRAL: [&str; 2] = ["common/src/query/", "vtstorage/"];
 const LANGUAGES: &str = r"(?i)logsql|traceql|promql|jaeger|\btempo\b";
 
+/// Words that say nothing as the whole name of a type, and how many types are still called so. The numbers only go down.
+const VAGUE_NAMES: [(&str, usize); 7] = [
+    ("Asked", 7),
+    ("Call", 8),
+    ("Form", 8),
+    ("Kind", 10),
+    ("Place", 8),
+    ("Shown", 6),
+    ("Wanted", 7),
+];
+
 const PRODUCTION_LINES: usize = 500;
 
 /// Files that may switch the ban on unsafe code off; each says why at its head.
@@ -166,6 +177,23 @@ fn files_are_short_and_say_what_they_are_for() {
     none(faults);
     let tested = "//! x\n#[cfg(test)]\nmod tests {\n    fn a() {\n    }\n}\nfn b() {}\n";
     assert_eq!(without_tests(tested), "//! x\nfn b() {}\n");
+}
+
+#[test]
+fn new_types_say_what_they_are() {
+    let declared = regex(r"(?m)^\s*(?:pub\S* )?(?:struct|enum|type|trait) (\w+)");
+    let mut paths_by_name: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (path, code) in production() {
+        for found in declared.captures_iter(&code) {
+            paths_by_name.entry(found[1].to_owned()).or_default().push(path.clone());
+        }
+    }
+    none(VAGUE_NAMES.iter().filter_map(|(name, most)| {
+        let paths = paths_by_name.get(*name).filter(|paths| paths.len() > *most)?;
+        Some(format!(
+            "a new type `{name}` needs another word in its name; it is in one of {paths:#?}"
+        ))
+    }));
 }
 
 #[test]
