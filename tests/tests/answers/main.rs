@@ -7,6 +7,7 @@ mod contract_memory;
 mod contract_remote;
 mod jaeger_conformance;
 mod jaeger_form;
+mod languages;
 mod logsql_http;
 mod tempo_grafana;
 mod tempo_random;

@@ -1,4 +1,4 @@
-//! Tests of the tests of a text. The conformance data of the `tests` package pins the rest.
+//! Tests of the tests of a text. The examples in `tests/languages` pin the rest.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Tests of filters over rows. The conformance data of the `tests` package pins what single filters mean.
+//! Tests of filters over rows. The examples in `tests/languages` pin what single filters mean.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What holds for all pipes; the meaning of each is in the conformance data.
+//! What holds for all pipes; the meaning of each is in `tests/languages/logsql.txt`.
 
 use std::sync::Arc;
 use std::time::Duration;
