@@ -70,7 +70,7 @@ const ROOMS: &[(&str, &str)] = &[
     // Rules may name each other: the language nests.
     (
         "vtselect/src/logsql/parse",
-        "lexer row_kind < signs < cursor < fields typos unknown < \
+        "lexer row_kind < signs typo < cursor < fields typos unknown < \
          filter filters pipes query stats stream time_filter",
     ),
 ];

@@ -429,6 +429,19 @@ test('a mistyped query is a click away from what was meant', async () => {
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
+test('the field for filters takes the names that other tools have', async () => {
+  const page = await browser.page('');
+  const field = page.getByRole('combobox', { name: /^Filter by/ });
+  for (const [typed, query] of [
+    ['operationName:=PlaceOrder', 'name:=PlaceOrder'],
+    ['host.unknown = a', 'name:=PlaceOrder "resource_attr:host.unknown":=a'],
+  ]) {
+    await field.fill(typed ?? '');
+    await field.press('Enter');
+    await page.waitForURL((url) => url.searchParams.get('q') === query);
+  }
+});
+
 test('live shows spans as they come, and waits while one points at a row', async () => {
   const page = await browser.page('live?q=name:=%22made%20for%20live%22');
   await page.locator('.live-head').waitFor();

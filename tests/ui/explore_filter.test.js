@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { join, parse, part, write } from '../../vtselect/ui/filter/parse.js';
-import { compared, conditionOf, corrected, fieldOf, queryOf } from '../../vtselect/ui/filter/typed.js';
+import { compared, conditionOf, fieldOf, queryOf } from '../../vtselect/ui/filter/typed.js';
 
 /** @param {string} query */
 const conditions = (query) => parse(query).parts.map((one) => one.condition);
@@ -64,7 +64,7 @@ test('pipes are kept, also with a | in a text', () => {
   assert.equal(join([part('a:=1 or b:=2'), part('c:=3')]), '(a:=1 or b:=2) c:=3');
 });
 
-const KNOWN = ['name', 'status_code', 'resource_attr:env', 'span_attr:http.response.status_code', 'span_attr:http.route', 'span_attr:http.status_code'];
+const KNOWN = ['name', 'duration', 'status_code', 'resource_attr:env', 'span_attr:http.response.status_code', 'span_attr:http.route', 'span_attr:http.status_code'];
 
 test('what people type is what they mean', () => {
   for (const [typed, query] of [
@@ -78,10 +78,9 @@ test('what people type is what they mean', () => {
     ['status = 2', 'status_code:="2"'],
     ['name = GET /a.b*', 'name:~"^GET /a\\\\.b.*$"'],
     ['name != "GET*"', '!name:="GET*"'],
-    ['user.id = 7', '"span_attr:user.id":="7"'],
   ]) {
     const [, name = '', sign = '', value = ''] = compared(typed ?? '') ?? [];
-    assert.equal(write(conditionOf(fieldOf(name, KNOWN), sign, value, KNOWN)), query, typed);
+    assert.equal(write(conditionOf(fieldOf(name, KNOWN) ?? '', sign, value, KNOWN)), query, typed);
   }
 });
 
@@ -95,15 +94,4 @@ test('LogsQL may have the names that the pages give to fields', () => {
     ['kind:in(2, 5)', 'kind:in(2, 5)'],
   ])
     assert.equal(queryOf(typed, KNOWN).text, query, typed);
-});
-
-test('a query that is refused is corrected', () => {
-  for (const [typed = '', query] of [
-    ['service = shop', '"resource_attr:service.name":=shop'],
-    ['service:=shop duration > 1s', '"resource_attr:service.name":=shop duration:>1s'],
-    ['name == PlaceOrder and http.route =~ "^/a"', 'name:=PlaceOrder "span_attr:http.route":~"^/a"'],
-    ['status>=500 | stats by (name) count()', '"span_attr:http.response.status_code":>=500 | stats by (name) count()'],
-    ['name:=a kind:=2', 'name:=a kind:=2'],
-  ])
-    assert.equal(corrected(typed, KNOWN), query, typed);
 });

@@ -93,7 +93,7 @@ test('find takes filters, and says what is wrong with one', async () => {
 test('find takes comparisons as the pages write them', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   const field = page.getByRole('textbox', { name: 'Find in this trace' });
-  for (const typed of ['error', 'status = failed', 'kind=client', 'service:checkout', 'took < 1h']) {
+  for (const typed of ['error', 'status = failed', 'kind=client', 'service:checkout', 'took < 1h', 'serviceName = checkout', 'span.kind = client && duration < 1h']) {
     await field.fill('duration > 1h');
     await page.getByText('nothing found').waitFor();
     await field.fill(typed);

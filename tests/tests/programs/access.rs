@@ -96,6 +96,7 @@ const SINGLE: &[(&str, &str, Need)] = &[
     ("GET", "/select/logsql/streams?query=*", Select),
     ("GET", "/select/logsql/stream_ids?query=*", Select),
     ("GET", "/select/logsql/tail", Select),
+    ("GET", "/select/logsql/corrected_query?query=*", Select),
     ("GET", "/select/logsql/query_time_range?query=*", Select),
 ];
 

@@ -29,3 +29,4 @@ pub use common::query::regexp;
 pub use error::ParseError;
 pub use parse::{ParseContext, parse_filter, parse_query, parse_typed_filter, parse_typed_query};
 pub use quote::quote_if_needed;
+pub use rewrite::corrected_query;

@@ -1,5 +1,5 @@
-//! Tests of the whole language: what is shown of errors, syntax of newer releases, bounds, and any text. The conformance data
-//! of the `tests` package pins the rest.
+//! Tests of the whole language: what is shown of errors, syntax of newer releases, bounds, and any text. The examples in
+//! `tests/languages` pin the rest.
 
 mod any_text;
 

@@ -10,8 +10,7 @@ import { Part } from '../shared/part.js';
 import { changed } from '../shared/settings.js';
 import { renew } from '../shared/time.js';
 import { filterBar } from '../filter/bar.js';
-import { fields } from '../filter/suggest.js';
-import { corrected } from '../filter/typed.js';
+import { proposalIn } from '../filter/meant.js';
 import { queryBox } from '../filter/query_box.js';
 import { drawCharts, drawRequests } from './charts.js';
 import { copyQuery } from '../shared/copy_query.js';
@@ -144,24 +143,14 @@ async function checked(asked, signal, refused) {
         (other) => other,
       );
       signal.throwIfAborted();
-      fill(refused, own.message);
-      void propose(asked, signal, refused);
+      const { said, meant } = proposalIn(own.message);
+      fill(refused, said);
+      // The error may be that of the page's longer query, which is not what the user has to ask for.
+      if (meant && own !== error) refused.append('\n', button(`Ask for ${meant}`, () => change({ q: meant })));
+      else void withField(asked, signal, refused);
     }
     throw error;
   }
-}
-
-/** What was probably meant, a click away. @param {Question} asked @param {AbortSignal} signal @param {HTMLElement} refused */
-async function propose(asked, signal, refused) {
-  const typed = get('q');
-  const known = await fields({ query: '*', range: asked.range }).catch(() => []);
-  const query = corrected(typed, known.map(({ value }) => value));
-  if (query === typed) return withField(asked, signal, refused);
-  const isRead = await json('logsql/query_time_range', { query }, { signal, post: true }).then(
-    () => true,
-    () => false,
-  );
-  if (isRead && get('q') === typed && !signal.aborted) refused.append('\n', button(`Ask for ${query}`, () => change({ q: query })));
 }
 
 /** A word without a field, with the fields that have it. @param {Question} asked @param {AbortSignal} signal @param {HTMLElement} refused */

@@ -7,9 +7,10 @@ import { SERVICE } from '../shared/logsql.js';
 import { Options } from '../shared/options.js';
 import { idsIn } from '../frame/ids.js';
 import { isCoded, label, level, shownValue } from './fields.js';
+import { corrected, fieldMeant } from './meant.js';
 import { part, write } from './parse.js';
 import { fields, values } from './suggest.js';
-import { compared, conditionOf, escaped, fieldOf, queryOf } from './typed.js';
+import { compared, conditionOf, escaped, queryOf } from './typed.js';
 
 /** @typedef {import('./parse.js').Part} Part */
 /** @typedef {import('./parse.js').Condition} Condition */
@@ -102,7 +103,7 @@ export class FilterField {
   /** @param {string} text @param {string} chosen The field that was chosen, if one was @returns {Promise<Part>} */
   async #read(text, chosen) {
     // LogsQL has a colon behind the field.
-    if (/^[!-]?(("[^"]+"|[\w.]+):\S|[({])/.test(text)) return queryOf(text, await this.#known());
+    if (/^[!-]?(("[^"]+"|[\w.]+):\S|[({])/.test(text)) return part(await corrected(queryOf(text, await this.#known()).text));
     const typed = compared(text);
     if (typed) return part(write(await this.#conditionOf(typed, chosen)));
     if (text.includes('*')) return part(write(conditionOf('name', '=', text, [])));
@@ -118,7 +119,7 @@ export class FilterField {
   /** @param {RegExpExecArray} typed @param {string} chosen */
   async #conditionOf([, name = '', sign = '', value = ''], chosen) {
     const known = await this.#known();
-    const field = chosen && label(chosen) === name ? chosen : fieldOf(name, known);
+    const field = chosen && label(chosen) === name ? chosen : await fieldMeant(name, known);
     return conditionOf(field, sign, value, known);
   }
 

@@ -13,6 +13,9 @@ const LABELS = /** @type {Record<string, string>} */ ({
   span_id: 'span',
 });
 
+/** The field that has a label of its own; tables call the duration "took". @param {string} name */
+export const labelled = (name) => (name === 'took' ? 'duration' : Object.keys(LABELS).find((field) => LABELS[field] === name));
+
 /** Fields that say nothing to people, or that have a better one beside them. */
 const HIDDEN = new Set(['_msg', '_stream', '_stream_id', '_time', 'start_time_unix_nano', 'end_time_unix_nano', 'flags']);
 

@@ -1,8 +1,7 @@
 // What people type into the filter, as a condition. Pure.
 
-import { SERVICE } from '../shared/logsql.js';
-import { label } from './fields.js';
-import { join, parse, part, write } from './parse.js';
+import { label, labelled } from './fields.js';
+import { part, write } from './parse.js';
 
 /** @typedef {import('./parse.js').Condition} Condition */
 /** @typedef {import('./parse.js').Part} Part */
@@ -13,16 +12,11 @@ const COMPARED = /^\s*(.+?)\s*(!=|!~|≠|>=|<=|=|~|>|<)\s*(.*)$/;
 /** The name of a field, a sign and a value; `> 1s` is about the duration. @param {string} text */
 export const compared = (text) => COMPARED.exec(/^\s*[<>]/.test(text) ? `duration ${text}` : text);
 
-/** What the pages call fields. */
-const NAMES = /** @type {Record<string, string>} */ ({ service: SERVICE, status: 'status_code', message: 'status_message', took: 'duration' });
-const OWN = /^(name|kind|duration|trace_id|span_id)$/;
 const HTTP_STATUS = /^span_attr:http\.(response\.)?status_code$/;
 
-/** The field that is meant by a name. @param {string} name @param {string[]} known Fields that spans have */
-export function fieldOf(name, known) {
-  const exact = known.find((field) => field === name) ?? known.find((field) => label(field) === name);
-  return exact ?? NAMES[name] ?? (OWN.test(name) ? name : `span_attr:${name}`);
-}
+/** The field that the pages show under a name, if any. @param {string} name @param {string[]} known Fields that spans have */
+export const fieldOf = (name, known) =>
+  known.find((field) => field === name) ?? known.find((field) => label(field) === name) ?? labelled(name);
 
 /** @param {string} field @param {string} sign @param {string} typed @param {string[]} known @returns {Condition} */
 export function conditionOf(field, sign, typed, known) {
@@ -49,26 +43,8 @@ export function conditionOf(field, sign, typed, known) {
 /** LogsQL, in which fields may have the names that the pages give them: `service:shop`. @param {string} text @param {string[]} known @returns {Part} */
 export function queryOf(text, known) {
   const one = part(text);
-  const name = one.condition?.field ?? '';
-  if (!one.condition || known.includes(name) || !(name in NAMES || /^[\w-]+(\.[\w-]+)+$/.test(name))) return one;
-  return part(write({ ...one.condition, field: fieldOf(name, known) }));
-}
-
-const SIGN = /^([\w.-]*)\s*(=~|==|!=|!~|>=|<=|=|~|>|<)\s*("[^"]*"|\S+)$/;
-
-/** LogsQL, also such as the server refuses, with comparisons as it wants them: `service = shop duration > 1s`. @param {string} query @param {string[]} known */
-export function corrected(query, known) {
-  const { parts, pipes } = parse(query);
-  /** @type {Part[]} */
-  const found = [];
-  for (const one of parts) {
-    const [, own = '', sign = '', value = ''] = SIGN.exec(one.text) ?? [];
-    // A sign may stand apart from the field, which is a part of its own then.
-    const name = own || (sign && /^[\w.-]+$/.test(found.at(-1)?.text ?? '') ? found.pop()?.text : '');
-    if (!name) found.push(queryOf(one.text, known));
-    else found.push(part(write(conditionOf(fieldOf(name, known), sign.replace(/^=(?=.)/, ''), value, known))));
-  }
-  return join(found, pipes);
+  const field = one.condition && fieldOf(one.condition.field, known);
+  return one.condition && field && field !== one.condition.field ? part(write({ ...one.condition, field })) : one;
 }
 
 /** For a regular expression. @param {string} text */

@@ -4,13 +4,22 @@ import { rows } from '../shared/api.js';
 import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
 import { fields } from '../filter/suggest.js';
-import { compared, corrected } from '../filter/typed.js';
+import { corrected, fieldMeant } from '../filter/meant.js';
+import { write } from '../filter/parse.js';
+import { compared, conditionOf, queryOf } from '../filter/typed.js';
 import { findIds, findText, isFilter } from './find.js';
 
 /** @typedef {import('./view.js').View} View */
 
 const WAIT = 250;
 const DAY = 86_400_000_000_000n;
+
+/** A single comparison is read as the field for filters reads it; anything else is LogsQL. @param {string} typed @param {string[]} known */
+async function filterOf(typed, known) {
+  const [, name = '', sign = '', value = ''] = compared(typed) ?? [];
+  if (!/^[\w.-]+$/.test(name) || /[=<>~:#|]/.test(value)) return corrected(queryOf(typed, known).text);
+  return write(conditionOf(await fieldMeant(name, known), sign, value, known));
+}
 
 /** @param {View} view @param {{ fromFile: boolean, signal: AbortSignal }} how */
 export function finder(view, how) {
@@ -50,7 +59,7 @@ export function finder(view, how) {
     const here = `trace_id:in(${trace.traces.map((one) => one.traceId).join(',')})`;
     try {
       const known = await fields({ query: here, range: { from: 0n, to: trace.origin + DAY, last: '' } });
-      const filter = corrected(typed, known.map(({ value }) => value)) || typed;
+      const filter = await filterOf(typed, known.map(({ value }) => value));
       const found = await rows(`${here} (${filter}\n) | fields span_id`, {}, { signal: own.signal });
       if (own.signal.aborted) return;
       view.found(input.value.trim(), findIds(view.model.trace, new Set(found.rows.map((row) => row['span_id'] ?? ''))));

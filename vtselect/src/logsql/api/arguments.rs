@@ -17,7 +17,7 @@ use super::super::ast::{Filter, Query};
 use super::super::fields::meant;
 use super::super::quote::InQuotes;
 use super::super::value::{parse_duration, parse_time};
-use super::super::{ParseContext, ParseError, parse_typed_filter, parse_typed_query, quote_if_needed};
+use super::super::{ParseContext, ParseError, corrected_query, parse_typed_filter, parse_typed_query, quote_if_needed};
 use super::error::ApiError;
 use super::multipart;
 use super::window::{Steps, Window};
@@ -244,7 +244,7 @@ impl Call {
             zone_offset: self.zone_offset,
         };
         let mut query = match self.get("query") {
-            Some(text) => parse_typed_query(text, &context).map_err(|error| refused(text, &error))?,
+            Some(text) => parse_typed_query(text, &context).map_err(|error| refused(text, &context, &error))?,
             None => {
                 return Err(ApiError::bad_request(
                     "cannot parse query []: missing query; context: []",
@@ -284,10 +284,12 @@ impl Call {
 }
 
 /// The error for a query, which may be in another language.
-fn refused(text: &str, error: &ParseError) -> ApiError {
-    ApiError::bad_request(match Language::LogsQl.hint_for(text) {
-        Some(hint) => format!("{error}\n{hint}"),
-        None => error.to_string(),
+fn refused(text: &str, context: &ParseContext, error: &ParseError) -> ApiError {
+    ApiError::bad_request(match (corrected_query(text, context), Language::LogsQl.hint_for(text)) {
+        (_, Some(hint)) => format!("{error}\n{hint}"),
+        // The web interface makes a button of this line.
+        (Some(meant), None) => format!("{error}\ndid you mean: {meant}"),
+        (None, None) => error.to_string(),
     })
 }
 

@@ -5,6 +5,7 @@
 
 mod arguments;
 mod calls;
+mod corrected;
 mod csv;
 mod differences;
 mod error;
@@ -69,6 +70,7 @@ impl LogsqlApi {
             .route("/differences", both!(differences::differences))
             .route("/traces", both!(traces::traces))
             .route("/query_time_range", both!(time_range::query_time_range))
+            .route("/corrected_query", both!(corrected::corrected))
             .fallback(unknown)
             .with_state(Arc::new(self))
     }

@@ -6,6 +6,7 @@ use super::super::ParseError;
 use super::super::ast::QueryOptions;
 use super::lexer::{Token, TokenKind, is_typographic_quote, tokenize};
 use super::row_kind::RowKind;
+use super::typo::Typo;
 use super::{ParseContext, Result, signs};
 
 /// How deep parentheses, negations and subqueries may nest.
@@ -46,7 +47,7 @@ pub(super) struct Cursor<'q> {
     /// What the rows are that a filter at this place looks at.
     pub(super) rows: RowKind,
     /// What the grammar takes and a person hardly means, each with its first token.
-    typos: Vec<(usize, String)>,
+    typos: Vec<(usize, Typo)>,
 }
 
 /// A place to go back to.
@@ -86,14 +87,14 @@ impl<'q> Cursor<'q> {
     }
 
     /// Notes that the text from a token on is hardly meant as the grammar takes it.
-    pub(super) fn typo(&mut self, mark: Mark, reason: String) {
-        self.typos.push((mark.0, reason));
+    pub(super) fn typo(&mut self, mark: Mark, typo: impl Into<Typo>) {
+        self.typos.push((mark.0, typo.into()));
     }
 
-    /// The first typo, as an error.
-    pub(super) fn first_typo(&self) -> Option<ParseError> {
-        let (at, reason) = self.typos.iter().min_by_key(|(at, _)| *at)?;
-        Some(self.error_at(Mark(*at), reason.as_str()))
+    /// The first typo, and its place.
+    pub(super) fn first_typo(&self) -> Option<(Mark, &Typo)> {
+        let (at, typo) = self.typos.iter().min_by_key(|(at, _)| *at)?;
+        Some((Mark(*at), typo))
     }
 
     /// The tokens in front of a place.

@@ -4,6 +4,7 @@ use super::super::ast::{FieldTest, Filter};
 use super::cursor::{Cursor, NAME_END, PHRASE_END};
 use super::lexer::TokenKind;
 use super::row_kind::RowKind;
+use super::typo::{Typo, bytes_of};
 use super::{Result, filters, is_pipe_word, is_stats_word, stream, time_filter, typos};
 
 /// Tokens after which a parenthesis needs no space in front.
@@ -150,10 +151,9 @@ pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> 
     }
     if field.is_none() && c.rows == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
         // Spans have no text that it could be found in.
-        c.typo(
-            mark,
-            format!("expected a field in front of an id; write trace_id:={text}"),
-        );
+        let reason = format!("expected a field in front of an id; write trace_id:={text}");
+        let at = bytes_of(c.since(mark)).start;
+        c.typo(mark, Typo::with_edit(reason, at..at, "trace_id:="));
     }
     let filter = after_phrase(c, text, field)?;
     typos::after_star(c, mark, field);
@@ -188,8 +188,8 @@ fn after_field(c: &mut Cursor<'_>, field: &str) -> Result<Filter> {
     let (mark, typo) = (c.mark(), typos::after_field(c, field));
     let filter = test_of(c, field)?;
     // What holds for any value holds for every span, whatever the field is.
-    if let Some(reason) = typo.filter(|_| !filter.is_star()) {
-        c.typo(mark, reason);
+    if let Some(typo) = typo.filter(|_| !filter.is_star()) {
+        c.typo(mark, typo);
     }
     Ok(filter)
 }

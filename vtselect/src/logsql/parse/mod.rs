@@ -19,6 +19,7 @@ mod signs;
 pub mod stats;
 mod stream;
 mod time_filter;
+mod typo;
 mod typos;
 mod unknown;
 
@@ -62,13 +63,32 @@ pub fn parse_typed_query(text: &str, context: &ParseContext) -> Result<Query> {
     let checked = |c: &mut Cursor<'_>| {
         let query = query::query(c)?;
         match c.first_typo() {
-            Some(typo) if c.at_end() => Err(typo),
+            Some((mark, typo)) if c.at_end() => Err(c.error_at(mark, typo.reason.as_str())),
             _ => Ok(query),
         }
     };
     let mut query = whole(text, context, checked)?;
     simplify(&mut query);
     Ok(query)
+}
+
+/// A text that [`parse_typed_query`] refuses with its typos mended, and its query; `None` unless each has one right spelling.
+pub(super) fn without_typos(text: &str, context: &ParseContext) -> Option<(String, Query)> {
+    // Each typo costs another reading of the whole text; nobody types more by hand.
+    const MAX_TYPOS: usize = 16;
+    const MAX_BYTES: usize = 4 << 10;
+    let mut text = (text.len() <= MAX_BYTES).then(|| text.to_owned())?;
+    for _ in 0..MAX_TYPOS {
+        let mut cursor = Cursor::new(&text, *context);
+        // A typo may be the reason why what follows it cannot be read.
+        let _ = query::query(&mut cursor);
+        let mended = cursor.first_typo()?.1.mended(&text)?;
+        if let Ok(query) = parse_typed_query(&mended, context) {
+            return Some((mended, query));
+        }
+        text = mended;
+    }
+    None
 }
 
 /// Parses a filter without pipes.

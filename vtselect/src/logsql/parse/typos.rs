@@ -3,7 +3,7 @@
 //! may have typed the query.
 
 use super::super::ast::{StreamMatch, StreamTest};
-use super::super::fields::{Field, Stream, attribute, meant};
+use super::super::fields::{Field, Stream, attribute, is_of_http, meant};
 use super::super::quote::{InQuotes, Quoted};
 use super::super::value::parse_quantity;
 use super::cursor::{Cursor, Mark, VALUE_END};
@@ -11,6 +11,7 @@ use super::is_pipe_word;
 use super::lexer::{Token, TokenKind};
 use super::row_kind::RowKind;
 use super::signs::{canonical, is_sign, split_sign, text};
+use super::typo::{Typo, bytes_of};
 
 /// Attributes' names begin with one of them and a colon.
 const LEVELS: [&str; 5] = ["resource_attr", "scope_attr", "span_attr", "event", "link"];
@@ -64,16 +65,16 @@ pub(super) fn in_phrase(c: &mut Cursor<'_>, mark: Mark) {
     if c.rows == RowKind::Any {
         return;
     }
-    if let Some(reason) = comparison(c, mark)
+    if let Some(typo) = comparison(c, mark)
         .or_else(|| list(c, mark))
-        .or_else(|| words(c, mark))
+        .or_else(|| words(c, mark).map(Typo::from))
         .or_else(|| operand(c, mark))
     {
-        c.typo(mark, reason);
+        c.typo(mark, typo);
     }
 }
 
-fn comparison(c: &Cursor<'_>, mark: Mark) -> Option<String> {
+fn comparison(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
     let tokens = c.since(mark);
     let at = tokens.iter().position(is_sign).filter(|at| *at > 0);
     let (name, rest) = tokens.split_at_checked(at.unwrap_or(tokens.len()))?;
@@ -84,29 +85,47 @@ fn comparison(c: &Cursor<'_>, mark: Mark) -> Option<String> {
     let (sign, value) = match rest {
         // A word may be searched for in front of another filter, `error =x`, but not with a space behind the sign.
         [] => match split_sign(c.joined(0))? {
-            (sign, []) => (sign, text(c.joined(c.joined(0).len()))),
-            (sign, value) if is_field(c, &name) => (sign, text(value)),
+            (sign, []) => (sign, c.joined(c.joined(0).len())),
+            (sign, value) if is_field(c, &name) => (sign, value),
             _ => return None,
         },
-        rest => split_sign(rest).map(|(sign, value)| (sign, text(value)))?,
+        // `name= x`
+        rest => split_sign(rest).map(|(sign, value)| (sign, if value.is_empty() { c.joined(0) } else { value }))?,
     };
-    let field = name_here(c, &name);
-    Some(format!(
-        "expected a field with a colon, found '{name}' in front of a comparison; write {field}:{sign}{value}"
-    ))
+    let (first, rest) = value.split_at_checked(1).unwrap_or_default();
+    let start = first.first().map_or("", |first| first.raw);
+    let (field, start) = as_meant(name_here(c, &name), start);
+    let meant = format!("{field}:{sign}{start}");
+    let reason = format!(
+        "expected a field with a colon, found '{name}' in front of a comparison; write {meant}{}",
+        text(rest)
+    );
+    Some(match first {
+        [] => reason.into(),
+        first => Typo::with_edit(reason, bytes_of(tokens).start..bytes_of(first).end, meant),
+    })
 }
 
-fn list(c: &Cursor<'_>, mark: Mark) -> Option<String> {
+/// A field and a value as those mean them who do not know LogsQL: `status >= 500`, `status = failed`.
+fn as_meant(field: String, value: &str) -> (String, &str) {
+    match value.parse() {
+        Ok(number) if is_of_http(&field, number) => ("\"span_attr:http.response.status_code\"".to_owned(), value),
+        _ if field == "status_code" && value == "failed" => (field, "error"),
+        _ => (field, value),
+    }
+}
+
+fn list(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
     let negated = c.is("not") && c.next_is("in");
     if !(negated || c.is("in") && c.next_is("(")) {
         return None;
     }
     let [name] = c.since(mark) else { return None };
-    let name = is_field(c, &name.text).then(|| name_here(c, &name.text))?;
-    let not = if negated { "!" } else { "" };
-    Some(format!(
-        "expected a field with a colon in front of 'in'; write {not}{name}:in(...)"
-    ))
+    let field = is_field(c, &name.text).then(|| name_here(c, &name.text))?;
+    let meant = format!("{}{field}:in", if negated { "!" } else { "" });
+    let reason = format!("expected a field with a colon in front of 'in'; write {meant}(...)");
+    let word = c.joined(usize::from(negated)).get(..1)?;
+    Some(Typo::with_edit(reason, name.start..bytes_of(word).end, meant))
 }
 
 /// `name like "x%"`, `duration between 1ms and 5ms`, as databases have it.
@@ -159,63 +178,78 @@ fn outside(field: &str, typed: &str) -> String {
     }
 }
 
-fn operand(c: &Cursor<'_>, mark: Mark) -> Option<String> {
+fn operand(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
     match c.since(mark) {
-        [first, ..] if first.raw == "&" && first.kind == TokenKind::Symbol => {
-            Some("expected a filter, found '&'; write 'and', or nothing between two filters".to_owned())
+        all @ [first, ..] if first.raw == "&" && first.kind == TokenKind::Symbol => {
+            let reason = "expected a filter, found '&'; write 'and', or nothing between two filters".to_owned();
+            Some(match all.iter().all(|token| token.raw == "&") {
+                true => Typo::with_edit(reason, bytes_of(all), "and"),
+                false => reason.into(),
+            })
         }
         // `name:=process order`
         [word] if word.kind == TokenKind::Word && c.rows == RowKind::Spans && !c.is(":") => {
             let [.., sign, value] = c.before(mark) else { return None };
-            (value.kind == TokenKind::Word && ["=", "!="].contains(&sign.raw)).then(|| {
-                let value = format!("{} {}", value.raw, word.raw);
-                format!("expected quotes around a value with a space; write \"{value}\"")
-            })
+            let is_value = value.kind == TokenKind::Word && ["=", "!="].contains(&sign.raw);
+            is_value.then(|| unquoted(value, c.since(mark)))
         }
         // `name:=POST /orders`
         [slash, rest @ ..] if slash.raw == "/" && slash.spaced && !rest.is_empty() => {
             let [.., sign, value] = c.before(mark) else { return None };
             let is_value = value.kind == TokenKind::Word && (is_sign(sign) || sign.raw == ":");
-            is_value.then(|| {
-                let value = format!("{} {}", value.raw, text(c.since(mark)));
-                format!("expected quotes around a value with a space; write \"{value}\"")
-            })
+            is_value.then(|| unquoted(value, c.since(mark)))
         }
         _ => None,
     }
 }
 
+/// A value that goes on behind a space.
+fn unquoted(value: &Token<'_>, rest: &[Token<'_>]) -> Typo {
+    let reason = format!(
+        "expected quotes around a value with a space; write \"{} {}\"",
+        value.raw,
+        text(rest)
+    );
+    let whole: String = [value.raw, " "].into_iter().chain(rest.iter().map(|token| token.raw)).collect();
+    Typo::with_edit(reason, value.start..bytes_of(rest).end, InQuotes(&whole).to_string())
+}
+
 /// Looks at a phrase of a field: `name:=~"x"`.
 pub(super) fn in_phrase_of(c: &mut Cursor<'_>, mark: Mark, field: &str) {
-    let value = match c.since(mark) {
-        [sign, value @ ..] if sign.kind == TokenKind::Symbol && sign.raw == "=~" => text(value),
+    let (sign, value) = match c.since(mark) {
+        [sign, value @ ..] if sign.kind == TokenKind::Symbol && sign.raw == "=~" => (sign.start, text(value)),
         _ => return,
     };
     let field = name_here(c, field);
-    c.typo(
-        mark,
-        format!("expected '~' in front of a regular expression, found '=~'; write {field}:~{value}"),
-    );
+    let reason = format!("expected '~' in front of a regular expression, found '=~'; write {field}:~{value}");
+    c.typo(mark, Typo::with_edit(reason, sign..sign + "=~".len(), "~"));
 }
 
 /// Looks at a field whose colon is the current token: spans may have another name for it, and the name of an attribute
 /// needs its level, and quotes.
-pub(super) fn after_field(c: &Cursor<'_>, name: &str) -> Option<String> {
+pub(super) fn after_field(c: &Cursor<'_>, name: &str) -> Option<Typo> {
     if c.rows != RowKind::Spans {
         return None;
     }
     if LEVELS.contains(&name) {
         return after_level(c, name);
     }
-    let field = meant(name)?;
-    let test = text(c.joined(0));
-    Some(format!(
-        "expected a field of spans, found '{name}'; write {}{test}",
-        Quoted(&field)
-    ))
+    let field = Quoted(&meant(name)?).to_string();
+    let reason = format!(
+        "expected a field of spans, found '{name}'; write {field}{}",
+        text(c.joined(0))
+    );
+    let before = c.previous()?;
+    // A name without quotes may be several tokens, which stand as they are.
+    let length = match before.kind {
+        TokenKind::Quoted => before.raw.len(),
+        _ => name.len(),
+    };
+    let end = before.start + before.raw.len();
+    Some(Typo::with_edit(reason, end.checked_sub(length)?..end, field))
 }
 
-fn after_level(c: &Cursor<'_>, field: &str) -> Option<String> {
+fn after_level(c: &Cursor<'_>, field: &str) -> Option<Typo> {
     let rest = c.joined(1);
     let inner = match rest {
         [level, colon, ..] if colon.raw == ":" && INNER_LEVELS.contains(&level.raw) => 2,
@@ -228,18 +262,19 @@ fn after_level(c: &Cursor<'_>, field: &str) -> Option<String> {
     let is_name = |token: &Token<'_>| token.kind != TokenKind::Symbol || matches!(token.raw, "-" | "/");
     let length = inner + rest.iter().skip(inner).take_while(|token| is_name(token)).count();
     let (name, test) = rest.split_at_checked(length)?;
+    let bytes = c.previous()?.start..bytes_of(name).end;
     let name: String = name.iter().map(|token| &*token.text).collect();
     if name.is_empty() {
         return None;
     }
-    let test = match test {
-        [] => ":*".to_owned(),
-        [colon, ..] if colon.raw == ":" => text(test),
-        test => format!(":{}", text(test)),
+    let missing = match test {
+        [] => ":*",
+        [colon, ..] if colon.raw == ":" => "",
+        _ => ":",
     };
-    Some(format!(
-        "expected quotes around the name of an attribute; write \"{field}:{name}\"{test}"
-    ))
+    let meant = format!("{}{missing}", InQuotes(&format!("{field}:{name}")));
+    let reason = format!("expected quotes around the name of an attribute; write {meant}{}", text(test));
+    Some(Typo::with_edit(reason, bytes, meant))
 }
 
 /// The field, the sign and the value of a comparison that ends at a place: `duration:>5ms`.
@@ -267,12 +302,9 @@ pub(super) fn without_field(c: &mut Cursor<'_>) {
         mark
     };
     if let Some((field, ..)) = comparison_before(c, end) {
-        let test = text(c.joined(0));
-        let reason = format!(
-            "expected a field in front of '{test}'; write {}:{test}",
-            name_here(c, field)
-        );
-        c.typo(mark, reason);
+        let (field, test, at) = (name_here(c, field) + ":", text(c.joined(0)), c.token().start);
+        let reason = format!("expected a field in front of '{test}'; write {field}{test}");
+        c.typo(mark, Typo::with_edit(reason, at..at, field));
     }
 }
 
@@ -334,7 +366,11 @@ pub(super) fn after_sign(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
         || "put a value that begins with it in quotes".to_owned(),
         |meant| format!("write {}:{meant}{value}", Quoted(field)),
     );
-    c.typo(mark, format!("expected one comparison, found '{sign}'; {hint}"));
+    let typo = Typo {
+        reason: format!("expected one comparison, found '{sign}'; {hint}"),
+        edit: meant.map(|meant| (bytes_of(c.since(mark)).start..bytes_of(signs).end, meant.to_owned())),
+    };
+    c.typo(mark, typo);
 }
 
 /// Looks at what follows a value: a unit that is apart from its number.
@@ -350,7 +386,8 @@ pub(super) fn after_number(c: &mut Cursor<'_>, mark: Mark) {
     let is_letter = unit.raw.len() == 1 && !["s", "m", "h", "d"].contains(&unit.raw);
     if !is_letter && parse_quantity(&joined).is_some() {
         let reason = format!("expected no space between a number and its unit; write {joined}");
-        c.typo(mark, reason);
+        let space = number.start + number.raw.len()..unit.start;
+        c.typo(mark, Typo::with_edit(reason, space, ""));
     }
 }
 

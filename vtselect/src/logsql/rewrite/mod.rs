@@ -13,9 +13,16 @@ mod typed_values;
 pub use stats_query::{StatsColumns, StatsQueryError};
 pub use typed_values::WrongValue;
 
+use super::parse::{ParseContext, without_typos};
 use super::ast::{FieldPattern, Pipe, Query};
 
 const TIME: &str = "_time";
+
+/// What a person meant by a mistyped query over spans, if that is clear and would be accepted.
+pub fn corrected_query(text: &str, context: &ParseContext) -> Option<String> {
+    let (meant, mut query) = without_typos(text, context)?;
+    query.adapt_to_spans().is_ok().then_some(meant)
+}
 
 impl Query {
     /// True when it asks for rows of now, and every row can be passed on as soon as it arrives.

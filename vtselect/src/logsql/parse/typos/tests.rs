@@ -1,6 +1,6 @@
 //! Which queries are refused as mistyped, with which spelling, and which have a meaning and are left alone.
 
-use super::super::super::{ParseContext, parse_filter, parse_typed_query};
+use super::super::super::{ParseContext, corrected_query, parse_filter, parse_typed_query};
 use proptest::prelude::*;
 
 fn refused(query: &str) -> Option<String> {
@@ -135,6 +135,34 @@ fn mistyped_filters_are_refused_with_the_right_spelling() {
 }
 
 #[test]
+fn a_query_is_corrected_where_each_typo_has_one_spelling() {
+    let corrected = |typed| corrected_query(typed, &ParseContext::at(0));
+    for (typed, meant) in [
+        ("service = shop", r#""resource_attr:service.name":=shop"#),
+        ("(name= x or kind =2) duration>1s", "(name:=x or kind:=2) duration:>1s"),
+        ("name == é and http.route =~ \"^/a\"", r#"name:=é and "span_attr:http.route":~"^/a""#),
+        ("status = failed | limit 1", "status_code:=error | limit 1"),
+        ("status>=500", r#""span_attr:http.response.status_code":>=500"#),
+        ("!traceId:=5b \"service\":x", r#"!trace_id:=5b "resource_attr:service.name":x"#),
+        ("http.x-y:1", r#""span_attr:http.x-y":1"#),
+        ("span_attr:a.b:=1 span_attr:c>2 span_attr:d", r#""span_attr:a.b":=1 "span_attr:c":>2 "span_attr:d":*"#),
+        ("kind not in (2, 3) && name in (a)", "!kind:in (2, 3) and name:in (a)"),
+        ("name:==x name:=~\"y\" duration:=>5ms", "name:=x name:~\"y\" duration:>=5ms"),
+        ("duration:>100 ms", "duration:>100ms"),
+        ("duration:>1ms <8ms", "duration:>1ms duration:<8ms"),
+        ("name:=POST /orders", r#"name:="POST /orders""#),
+        ("5b8efff798038103d269b633813fc60c", "trace_id:=5b8efff798038103d269b633813fc60c"),
+        ("* | stats count() n | n > 5", "* | stats count() n | n:>5"),
+    ] {
+        assert_eq!(corrected(typed).as_deref(), Some(meant), "{typed}");
+    }
+    let many = "name = x ".repeat(17);
+    for typed in ["name:=x", "timeout", "name = x timeout:(", "kind = http", "name =", &many] {
+        assert_eq!(corrected(typed), None, "{typed}");
+    }
+}
+
+#[test]
 fn words_that_no_span_has_a_place_for_are_refused() {
     for (query, spelling) in [
         ("error", "write status_code:=error, or name:error"),
@@ -226,6 +254,10 @@ proptest! {
         let filter = format!("{field}{before}{sign}{after}{value}");
         let query = format!("{}{filter}{}", around.0, around.1);
         prop_assert!(refused(&query).is_some(), "{}", query);
+        if field == "name" {
+            let corrected = corrected_query(&query, &ParseContext::at(0));
+            prop_assert!(corrected.is_some_and(|text| text.contains("name:") && text.contains(&value)), "{}", query);
+        }
     }
 
     /// The spelling that an error proposes is accepted.
