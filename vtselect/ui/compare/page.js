@@ -13,7 +13,7 @@ import { nameOf, serviceOf } from '../trace/outline.js';
 import { mainRoot } from '../trace/tree.js';
 import { flat, merge } from './merge.js';
 import { USUAL, traces, usualTraces } from './sides.js';
-import { table } from './table.js';
+import { stepTable } from './table.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
 /** @typedef {import('./merge.js').Read} Read */
@@ -87,7 +87,7 @@ function draw(body, a, b, one, others) {
       if (tab.getAttribute('data-view') === get('view')) tab.setAttribute('aria-current', 'true');
       else tab.removeAttribute('aria-current');
     }
-    fill(list, table(steps, { names, colours, tree: get('view') === 'tree' }));
+    fill(list, stepTable(steps, { names, colours, tree: get('view') === 'tree' }));
   };
   fill(body,
     make('header', { class: 'sides' }, side(names.a, one), usual ? usualSide(others, other) : side(names.b, /** @type {Read} */ (others[0])),

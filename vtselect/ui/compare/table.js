@@ -3,6 +3,7 @@
 import { link } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { count, counted, duration } from '../shared/format.js';
+import { numeric, table } from '../shared/table.js';
 import { byDifference, flat } from './merge.js';
 
 /** @typedef {import('./merge.js').Step} Step */
@@ -16,7 +17,7 @@ const OPEN = 0.05;
 const EQUAL = 0.001;
 
 /** @param {Step[]} steps @param {How} how */
-export function table(steps, how) {
+export function stepTable(steps, how) {
   const all = flat(steps);
   const time = how.tree ? 'time' : 'own';
   const most = Math.max(1, ...all.map((step) => Math.abs(step.a[time] - step.b[time])));
@@ -28,9 +29,8 @@ export function table(steps, how) {
     const rest = all.length - Math.min(differ.length, MOST);
     if (rest > 0) body.append(make('tr', {}, make('td', { colspan: '6', class: 'second small' }, `${counted(rest, 'more step')} with no difference to speak of`)));
   }
-  const titles = make('tr', {}, make('th', {}, 'Step'), [how.names.a, how.names.b, 'Difference'].map((title) => make('th', { class: 'n' }, title)),
-    make('th', { class: 'wide' }, how.tree ? 'whole time of each step' : 'time of each step without its children'), make('th', { class: 'n calls' }, 'Calls'));
-  return make('table', { class: 'steps' }, make('thead', {}, titles), body);
+  const bars = how.tree ? 'whole time of each step' : 'time of each step without its children';
+  return table('steps', ['Step', ...numeric(how.names.a, how.names.b, 'Difference'), [bars, 'wide'], ['Calls', 'n calls']], [body]);
 }
 
 /** @param {HTMLElement} body @param {Step[]} all @param {number} most @param {How} how */

@@ -3,6 +3,7 @@
 import { make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
 import { button } from '../shared/notice.js';
+import { table } from '../shared/table.js';
 import { fromMs, when } from '../shared/time.js';
 import { quantile } from './course.js';
 import { KINDS } from './question.js';
@@ -32,20 +33,7 @@ export function showTable(asked, course) {
       make('span', { class: 'push' }),
       button('Close', () => dialog.close()),
     ),
-    make(
-      'table',
-      {},
-      make(
-        'thead',
-        {},
-        make(
-          'tr',
-          {},
-          titles.map((title, at) => make('th', { class: at ? 'n' : '' }, title)),
-        ),
-      ),
-      make('tbody', {}, rows),
-    ),
+    table(null, titles.map((title, at) => (at ? [title, 'n'] : title)), rows),
   );
   document.body.append(dialog);
   dialog.showModal();

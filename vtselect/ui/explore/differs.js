@@ -13,6 +13,7 @@ import { addCondition } from '../filter/bar.js';
 import { label, shownValue } from '../filter/fields.js';
 import { write } from '../filter/parse.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { table } from '../shared/table.js';
 import { times } from '../shared/time.js';
 import { facts } from './facts.js';
 import { nothing } from './nothing.js';
@@ -108,25 +109,7 @@ function draw(body, asked, found, signal) {
     make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        { class: 'differs' },
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            make('th', { class: 'field-cell' }, 'Field'),
-            make('th', { class: 'value-cell' }, 'Value'),
-            make('th', { class: 'n share-cell act' }, 'selected'),
-            make('th', { class: 'n share-cell' }, 'rest'),
-            make('th', { class: 'pair' }),
-            make('th', { class: 'acts' }),
-          ),
-        ),
-        telling.slice(0, SHOWN).map((field) => group(field, found)),
-      ),
+      table('differs', [['Field', 'field-cell'], ['Value', 'value-cell'], ['selected', 'n share-cell act'], ['rest', 'n share-cell'], ['', 'pair'], ['', 'acts']], telling.slice(0, SHOWN).map((field) => group(field, found))),
     ),
     make(
       'p',

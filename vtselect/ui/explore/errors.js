@@ -13,6 +13,7 @@ import { walkRows } from '../shared/rows.js';
 import { fromMs, moment, times, toMs, when } from '../shared/time.js';
 import { addCondition } from '../filter/bar.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { table } from '../shared/table.js';
 import { facts } from './facts.js';
 import { nothing } from './nothing.js';
 import { narrowed } from './question.js';
@@ -110,26 +111,7 @@ function draw(body, asked, { kinds, isEmpty }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        { class: 'errors' },
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            ['Failed', 'Over time', 'Operation', 'Message', 'First', 'Last', ''].map((title, at) =>
-              make('th', { class: at === 0 ? 'n first' : '' }, title),
-            ),
-          ),
-        ),
-        make(
-          'tbody',
-          {},
-          kinds.slice(0, SHOWN).map((kind) => row(kind, asked, step)),
-        ),
-      ),
+      table('errors', [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First', 'Last', ''], kinds.slice(0, SHOWN).map((kind) => row(kind, asked, step))),
     ),
   );
 }

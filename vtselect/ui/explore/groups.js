@@ -17,6 +17,7 @@ import { addCondition } from '../filter/bar.js';
 import { fieldPicker } from '../filter/field_picker.js';
 import { label, shownValue } from '../filter/fields.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { numeric, table } from '../shared/table.js';
 import { nothing } from './nothing.js';
 import { narrowed } from './question.js';
 
@@ -98,27 +99,7 @@ function drawGroups(body, asked, { groups, courses }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        { class: 'groups' },
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            fields.map((field) => make('th', {}, label(field))),
-            ['Count', 'Per second', 'Failed', 'Half under', '95 % under'].map((title) => make('th', { class: 'n' }, title)),
-            make('th', { class: 'course-cell' }, 'Over time'),
-            make('th', {}),
-          ),
-        ),
-        make(
-          'tbody',
-          {},
-          groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? [])),
-        ),
-      ),
+      table('groups', [...fields.map(label), ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'), ['Over time', 'course-cell'], ''], groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? []))),
     ),
   );
 }
@@ -174,30 +155,13 @@ function drawRows(body, asked, found, signal) {
     make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        {},
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            columns.map((name) => make('th', {}, label(name))),
-          ),
-        ),
-        make(
-          'tbody',
-          {},
-          found.map((row) =>
+      table(null, columns.map(label), found.map((row) =>
             make(
               'tr',
               {},
               columns.map((name) => make('td', { class: 'cut column', title: row[name] ?? '' }, row[name] ?? '')),
             ),
-          ),
-        ),
-      ),
+          )),
     ),
   );
 }

@@ -11,6 +11,7 @@ import { Part } from '../shared/part.js';
 import { walkRows } from '../shared/rows.js';
 import { times } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { table } from '../shared/table.js';
 import { criticalPath } from '../trace/critical.js';
 import { nameOf, operation, readOutline, serviceOf } from '../trace/outline.js';
 import { mainRoot, treeOf } from '../trace/tree.js';
@@ -103,27 +104,7 @@ function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        { class: 'spent' },
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            make('th', {}, 'Operation'),
-            make('th', { class: 'n' }, 'Share of time'),
-            make('th', { class: 'bar-cell wide' }),
-            make('th', { class: 'n' }, 'Per trace'),
-            make('th', { class: 'n' }, 'Calls per trace'),
-            make('th', { class: 'n' }, 'In traces'),
-          ),
-        ),
-        make(
-          'tbody',
-          {},
-          spent
+      table('spent', ['Operation', ['Share of time', 'n'], ['', 'bar-cell wide'], ['Per trace', 'n'], ['Calls per trace', 'n'], ['In traces', 'n']], spent
             .slice(0, 50)
             .map((one) =>
               make(
@@ -154,9 +135,7 @@ function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
                 make('td', { class: 'n' }, digits(one.calls / traces)),
                 make('td', { class: 'n second' }, share(one.traces / traces)),
               ),
-            ),
-        ),
-      ),
+            )),
     ),
   );
 }

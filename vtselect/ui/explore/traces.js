@@ -13,6 +13,7 @@ import { times, when, zone } from '../shared/time.js';
 import { fieldPicker } from '../filter/field_picker.js';
 import { label, shownValue } from '../filter/fields.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { titles } from '../shared/table.js';
 import { nothing } from './nothing.js';
 import { narrowed } from './question.js';
 
@@ -162,21 +163,7 @@ class List {
       () => ({ query: this.asked.filter, range: this.asked.range }),
       (field) => change({ columns: listed([...new Set([...columns, field])]) }),
     );
-    return make(
-      'thead',
-      {},
-      make(
-        'tr',
-        {},
-        make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')),
-        sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'),
-        make('th', { class: 'what' }, 'Trace'),
-        sorted('slowest', 'Took', 'n took'),
-        make('th', { class: 'bar-cell' }),
-        make('th', { class: 'n spans' }, 'Spans'),
-        make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')),
-        make('th', { class: 'services' }, 'Services'),
-        columns.map((field) =>
+    return titles([make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')), sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'), ['Trace', 'what'], sorted('slowest', 'Took', 'n took'), ['', 'bar-cell'], ['Spans', 'n spans'], make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')), ['Services', 'services'], ...columns.map((field) =>
           make(
             'th',
             { class: 'column' },
@@ -192,10 +179,7 @@ class List {
               icon('close'),
             ),
           ),
-        ),
-        make('th', { class: 'add' }, add),
-      ),
-    );
+        ), [add, 'add']]);
   }
 
   /** @param {Listed} one */

@@ -12,6 +12,7 @@ import { walkRows } from '../shared/rows.js';
 import { onClock } from '../shared/settings.js';
 import { clock, fromMs, moment, range, toMs } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { table } from '../shared/table.js';
 import { filter, filterBar } from '../filter/bar.js';
 import { join } from '../filter/parse.js';
 import { label, shownValue } from '../filter/fields.js';
@@ -88,22 +89,7 @@ class LiveList {
     this.table = make(
       'div',
       { class: 'scroll' },
-      make(
-        'table',
-        { class: 'live' },
-        make(
-          'thead',
-          {},
-          make(
-            'tr',
-            {},
-            ['Start', 'Span', 'Took', 'Kind or failure', ...this.columns.map(label)].map((title, at) =>
-              make('th', { class: ['start', 'what', 'n took', 'message'][at] ?? 'column' }, title),
-            ),
-          ),
-        ),
-        this.body,
-      ),
+      table('live', [['Start', 'start'], ['Span', 'what'], ['Took', 'n took'], ['Kind or failure', 'message'], ...this.columns.map((field) => [label(field), 'column'])], [this.body]),
     );
     this.table.addEventListener('pointerover', () => {
       this.#isPointed = true;

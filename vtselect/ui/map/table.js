@@ -3,6 +3,7 @@
 import { place } from '../shared/colour.js';
 import { make } from '../shared/dom.js';
 import { count, duration, rate, share } from '../shared/format.js';
+import { table } from '../shared/table.js';
 import { range, seconds } from '../shared/time.js';
 import { callsLink } from './link.js';
 import { isSlow, stateOf } from './state.js';
@@ -16,22 +17,7 @@ export function callTable(calls) {
   return make(
     'div',
     { class: 'scroll' },
-    make(
-      'table',
-      { class: 'calls' },
-      make(
-        'thead',
-        {},
-        make(
-          'tr',
-          {},
-          TITLES.map((title, at) => make('th', { class: at > 1 ? 'n' : '' }, title)),
-        ),
-      ),
-      make(
-        'tbody',
-        {},
-        calls
+    table('calls', TITLES.map((title, at) => (at > 1 ? [title, 'n'] : title)), calls
           .toSorted((a, b) => b.calls - a.calls)
           .map((call) =>
             make(
@@ -45,8 +31,6 @@ export function callTable(calls) {
               make('td', { class: 'n' }, duration(call.p50)),
               make('td', { class: `n ${isSlow(call) ? 'warning' : ''}` }, duration(call.p95)),
             ),
-          ),
-      ),
-    ),
+          )),
   );
 }

@@ -11,6 +11,7 @@ import { notice } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { iso, moment, range, when } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
+import { table } from '../shared/table.js';
 import { callOf, callsOf } from '../map/calls.js';
 import { callTable } from '../map/table.js';
 import { measure, measureQuery } from './measures.js';
@@ -103,25 +104,7 @@ function errors(part, only) {
         make(
           'div',
           { class: 'scroll' },
-          make(
-            'table',
-            { class: 'errors' },
-            make(
-              'thead',
-              {},
-              make(
-                'tr',
-                {},
-                make('th', { class: 'n first' }, 'Failed'),
-                make('th', {}, 'Operation'),
-                make('th', {}, 'Message'),
-                make('th', {}, 'Last'),
-              ),
-            ),
-            make(
-              'tbody',
-              {},
-              found.map((row) => {
+          table('errors', [['Failed', 'n first'], 'Operation', 'Message', 'Last'], found.map((row) => {
                 const example = JSON.parse(row.example ?? '{}');
                 return make(
                   'tr',
@@ -139,9 +122,7 @@ function errors(part, only) {
                   make('td', { class: 'message cut' }, row.status_message || 'no message'),
                   make('td', { class: 'second' }, when(moment(row.last ?? '') ?? 0n)),
                 );
-              }),
-            ),
-          ),
+              })),
         ),
       );
     },

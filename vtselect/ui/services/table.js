@@ -4,6 +4,7 @@ import { change, get } from '../shared/address.js';
 import { course } from '../shared/chart.js';
 import { icon, make } from '../shared/dom.js';
 import { count, duration, rate, share } from '../shared/format.js';
+import { table } from '../shared/table.js';
 import { hasChanged } from './measures.js';
 
 /** @typedef {import('./measures.js').Measured} Measured */
@@ -42,24 +43,7 @@ export function measuredTable(title, measured, name, sorted = false) {
   return make(
     'div',
     { class: 'scroll' },
-    make(
-      'table',
-      { class: 'measured' },
-      make(
-        'thead',
-        {},
-        make(
-          'tr',
-          {},
-          head('name', title, 'what'),
-          COLUMNS.map(([id, text]) => head(id, text, 'n')),
-          make('th', { class: 'course-cell' }, 'Over time'),
-        ),
-      ),
-      make(
-        'tbody',
-        {},
-        list.map((one) =>
+    table('measured', [head('name', title, 'what'), ...COLUMNS.map(([id, text]) => head(id, text, 'n')), ['Over time', 'course-cell']], list.map((one) =>
           make(
             'tr',
             {},
@@ -67,9 +51,7 @@ export function measuredTable(title, measured, name, sorted = false) {
             COLUMNS.map(([id, , write]) => cell(one, id, write)),
             make('td', { class: 'course-cell' }, course(one.steps, `${count(one.total)} requests over time`)),
           ),
-        ),
-      ),
-    ),
+        )),
   );
 }
 

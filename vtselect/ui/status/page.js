@@ -5,6 +5,7 @@ import { fill, icon, make } from '../shared/dom.js';
 import { bytes, count, counted, digits, rate, share } from '../shared/format.js';
 import { Part } from '../shared/part.js';
 import { onClock } from '../shared/settings.js';
+import { table } from '../shared/table.js';
 import { fromMs, when, zone } from '../shared/time.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
@@ -121,24 +122,7 @@ function nodes(list) {
     'Full in',
     ...(single ? [] : ['Release']),
   ];
-  return make(
-    'table',
-    { class: 'nodes' },
-    make(
-      'thead',
-      {},
-      make(
-        'tr',
-        {},
-        titles.map((title, at) => make('th', { class: [2, 3, 4, 5, 7, 8].includes(at) ? 'n' : at === 6 ? 'bar-cell' : '' }, title)),
-      ),
-    ),
-    make(
-      'tbody',
-      {},
-      list.map((node) => row(node, single)),
-    ),
-  );
+  return table('nodes', titles.map((title, at) => [title, [2, 3, 4, 5, 7, 8].includes(at) ? 'n' : at === 6 ? 'bar-cell' : '']), list.map((node) => row(node, single)));
 }
 
 /** @param {StoreNode} node @param {boolean} single */

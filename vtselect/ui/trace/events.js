@@ -4,6 +4,7 @@ import { rows } from '../shared/api.js';
 import { fill, make } from '../shared/dom.js';
 import { count, counted, duration } from '../shared/format.js';
 import { Part } from '../shared/part.js';
+import { table } from '../shared/table.js';
 import { nameOf, serviceOf } from './outline.js';
 
 /** @typedef {import('./view.js').View} View */
@@ -44,8 +45,7 @@ export function events(view, how) {
     if (list.length === 0) return fill(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
     const places = new Map(view.model.trace.id.map((id, span) => [id, span]));
     fill(body, make('p', { class: 'note' }, cut ? `${counted(list.length, 'event')} of the first ${count(MOST)} spans that have some` : counted(list.length, 'event')),
-      make('table', {}, make('thead', {}, make('tr', {}, ['After', 'Event', 'Span', 'Attributes'].map((title, at) => make('th', { class: at === 0 ? 'n' : null }, title)))),
-        make('tbody', {}, list.map((event) => line(view, event, places.get(event.span) ?? -1)))));
+      table(null, [['After', 'n'], 'Event', 'Span', 'Attributes'], list.map((event) => line(view, event, places.get(event.span) ?? -1))));
   });
   return element;
 }

@@ -3,6 +3,7 @@
 import { change, get, watch } from '../shared/address.js';
 import { fill, make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
+import { table } from '../shared/table.js';
 import { selfTimes } from './critical.js';
 import { FAILED, nameOf, operation, serviceOf } from './outline.js';
 
@@ -45,10 +46,8 @@ export function operations(view, signal) {
     const { model } = view;
     const all = operationsOf(model).sort((a, b) => b[by] - a[by] || b.total - a.total);
     const most = Math.max(1, ...all.map((one) => one.critical));
-    fill(element, make('table', {},
-      make('thead', {}, make('tr', {}, make('th', {}, 'Operation'), COLUMNS.map(([name, title]) => make('th', { class: 'n', 'aria-sort': name === by ? 'descending' : null },
-        make('button', { type: 'button', onclick: () => change({ sort: name }) }, title))), make('th', { class: 'wide' }, make('span', { class: 'unseen' }, 'Share')))),
-      make('tbody', {}, all.slice(0, MOST).map((one) => line(view, one, most)))),
+    fill(element, table(null, ['Operation', ...COLUMNS.map(([name, title]) => make('th', { class: 'n', 'aria-sort': name === by ? 'descending' : null },
+        make('button', { type: 'button', onclick: () => change({ sort: name }) }, title))), make('th', { class: 'wide' }, make('span', { class: 'unseen' }, 'Share'))], all.slice(0, MOST).map((one) => line(view, one, most))),
     all.length > MOST && make('p', { class: 'note' }, `${count(MOST)} of ${count(all.length)} operations`));
     mark();
   };
