@@ -47,6 +47,8 @@ pub(super) fn judge(shares: &[Share]) -> Verdict {
     if shares.iter().all(|share| share.outcome.is_ok()) {
         return Verdict::Stored;
     }
+    // Before anybody counts as having missed it: a node that is only busy would be marked, and its load would go to the others as
+    // hints.
     if let Some(error) = refusal(shares) {
         return Verdict::Refused(error);
     }
@@ -58,6 +60,7 @@ pub(super) fn judge(shares: &[Share]) -> Verdict {
                 refused.extend(&share.slots);
                 continue;
             }
+            // After a time limit or a broken connection the node may have stored it all the same.
             Err(_) => {}
         }
         touched.extend(&share.slots);
@@ -93,6 +96,7 @@ fn refusal(shares: &[Share]) -> Option<WriteError> {
     let invalid = errors().find(|error| matches!(error, WriteError::Invalid(_)));
     let delayed = || errors().filter_map(|error| retry_after(error).map(|delay| (delay, error)));
     let busy = || delayed().max_by_key(|(delay, _)| *delay).map(|(_, error)| error);
+    // What is invalid comes first: a client that is told to wait would send it again in vain.
     invalid.or_else(busy).cloned()
 }
 

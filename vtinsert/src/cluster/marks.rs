@@ -82,6 +82,7 @@ fn source(known: Option<CommittedMark>, member: &Member, refused: u64) -> Source
         .filter(|mark: &Mark| !mark.closing && mark.generation > refused);
     let known = known.filter(|known| known.generation > refused);
     match (known, open) {
+        // The state has not heard of this mark yet, so it cannot say that it was lifted.
         (Some(known), _) if known.generation > member.generation => Source::Known(known),
         (Some(known), Some(mark)) if known.generation == mark.generation => Source::Known(known),
         (_, Some(mark)) => Source::Seen {
@@ -208,6 +209,7 @@ impl Marks {
     /// Asks each of the other nodes once, the likeliest first. `None` when none of them could have it committed.
     async fn ask(&self, target: NodeId) -> Result<Option<u64>, WriteError> {
         let state = self.state()?;
+        // Not the node itself: it has just failed a write, and asking it would most likely cost a whole attempt.
         let mut others: Vec<&Member> = state.members.values().filter(|member| member.id != target).collect();
         if others.is_empty() {
             let addr = state
@@ -260,6 +262,7 @@ async fn look_out(marks: Weak<Marks>) {
             looked_at = state.version;
             marks.look(&state);
         }
+        // Held during the pause, it would keep this task and the marks alive after the sink is gone.
         drop(marks);
         tokio::time::sleep(LOOK_OUT).await;
     }

@@ -60,6 +60,7 @@ impl ReplicatedSink {
         while !missed.missing.is_empty() {
             missed.round().await?;
         }
+        // After the hints, not before: the leases run out while these are written.
         for (target, held) in missed.held {
             self.marks.settled(target, held).await;
         }
@@ -83,6 +84,7 @@ fn too_late() -> WriteError {
 impl MissedBatch<'_> {
     /// Marks all owners that miss something, and tries to find somebody who keeps it for them.
     async fn round(&mut self) -> Result<(), WriteError> {
+        // Both come before the marks: who is no member cannot be marked, and who is back need not be.
         self.forget_gone()?;
         self.return_to_owners().await?;
         let marks = self.missing.keys().map(|target| {
@@ -91,6 +93,7 @@ impl MissedBatch<'_> {
         });
         let marks = match futures::future::try_join_all(marks).await {
             Ok(marks) => marks,
+            // It left the cluster meanwhile: the next round forgets it.
             Err(_) if self.is_anybody_gone()? => return Ok(()),
             Err(error) => return Err(error),
         };
@@ -177,6 +180,7 @@ impl MissedBatch<'_> {
         let assignment = self.ledger.assign(&slots, &self.candidates(&state, target), required);
         let mut left = assignment.unplaced;
         if !left.is_empty() {
+            // A node without room answers, so it is not to be marked as away. The client is told of the disk, and comes again.
             if let Some(full) = self.full.values().next() {
                 return Err(full.clone());
             }
@@ -208,6 +212,7 @@ impl MissedBatch<'_> {
                     return Err(too_late());
                 }
                 Err(_) => {
+                    // Either the holder is at fault, or the mark takes no hints any more: the next round doubts both.
                     *self.failures.entry(share.node).or_default() += 1;
                     self.refused.insert(target, held.generation);
                     self.sink.view.refresh(state.version);

@@ -151,6 +151,7 @@ impl Peers {
             Advice::Send => self.write(id, peer, write, Attempt::Usual).await,
             Advice::Bypass => Err(bypassed(id)),
             Advice::Probe => {
+                // It is marked already: the client need not wait for a node that has most likely not come back.
                 self.try_in_background(id, peer, write, Attempt::Probe);
                 Err(bypassed(id))
             }
@@ -250,12 +251,14 @@ impl Peers {
 
     /// Waits until the message may be sent.
     async fn room(&self, id: NodeId, peer: &Arc<Peer>, size: usize) -> Result<UnderWay, WriteError> {
+        // At most all the room: a larger message would never get its permits.
         let steps = u32::try_from(size.div_ceil(STEP))
             .unwrap_or(u32::MAX)
             .clamp(1, self.room);
         let deadline = Instant::now() + self.timeout;
         match timeout_at(deadline, peer.room.clone().acquire_many_owned(steps)).await {
             Ok(Ok(permit)) => Ok(UnderWay::new(peer.clone(), permit)),
+            // A node that answers is only slow, and clients shall slow down. One that does not is to be marked, and holds up nobody.
             _ if peer.health.lock().is_up() => Err(WriteError::Overloaded {
                 reason: format!("too much is under way to node {id} (--insert.maxInflightBytesPerNode)"),
                 retry_after: RETRY_AFTER,
@@ -334,6 +337,7 @@ impl Peer {
 
     fn refused(&self, id: NodeId, error: &WriteError, lifted: u64) {
         self.metrics.errors.increment(1);
+        // A refusal shows that the node is there. Counted as a failure, it would be passed by, and marked for what it misses.
         let answered = matches!(
             error,
             WriteError::Overloaded { .. }

@@ -41,10 +41,10 @@ pub struct ReplicatedSink {
     epoch_switch: EpochSwitch,
     unfinished: UnfinishedRequests,
     /// Of the epoch that was written under last
-    route: ArcSwapOption<Placed>,
+    route: ArcSwapOption<RouteOfEpoch>,
 }
 
-struct Placed {
+struct RouteOfEpoch {
     cluster: ClusterId,
     epoch: Epoch,
     route: Arc<Route>,
@@ -73,6 +73,7 @@ impl ReplicatedSink {
 
     /// Sends a batch under an epoch that all nodes know, and what is refused because that has been closed under the next.
     async fn replicate(&self, batch: &BatchWrite, attempt: &Attempt<'_>) -> Result<(), WriteError> {
+        // An earlier try of this request may have left spans under its placement. Under another one they would lie twice.
         let begun = self.unfinished.placement(batch.request_id, Instant::now());
         let mut unplaced: Option<SlotSet> = None;
         let mut settled = Instant::now();
@@ -80,6 +81,7 @@ impl ReplicatedSink {
             let Placing { state, settled: since } =
                 self.epoch_switch
                     .choose(self.state()?, begun.clone(), unplaced.is_some(), Instant::now());
+            // Before anything is sent: the time limit may drop this future at any await, and the next try has to know.
             attempt.writes_by(&state);
             settled = settled.max(since);
             let mut route = self.route(&state)?;
@@ -109,8 +111,10 @@ impl ReplicatedSink {
             // Some slots have new owners. What the others stored stays: only the refused slots are sent again.
             self.peers.metrics.placed_anew.increment(1);
             match short.full {
+                // Also without a newer epoch it is tried again: the node that refused may be the one that is behind.
                 None => drop(self.newer_epoch(&state, EPOCH_WAIT).await),
                 Some(full) => {
+                    // Where all disks are full no new placement will come, and the client need not wait for one.
                     let may_move = has_room_elsewhere(&state, &shares);
                     if !may_move || !self.newer_epoch(&state, ROOM_WAIT).await {
                         return Err(full);
@@ -143,11 +147,13 @@ impl ReplicatedSink {
             };
             (piece.group, piece.slots, self.coalescer.push(lane, part))
         };
+        // All are pushed before the first is waited for, so that the nodes work at the same time.
         let pushed: Vec<_> = pieces(batch, route).await?.into_iter().map(push).collect();
         let mut shares = Vec::with_capacity(pushed.len());
         for (group, slots, outcomes) in pushed {
             let outcomes = match outcomes.await {
                 Ok(outcomes) => outcomes,
+                // Whether it was stored is unknown, so each of these nodes counts as one that missed it.
                 Err(_) => group.iter().map(|node| (*node, Err(lost()))).collect(),
             };
             shares.extend(outcomes.iter().map(|(node, outcome)| Share {
@@ -173,6 +179,7 @@ impl ReplicatedSink {
     }
 
     fn route(&self, state: &ClusterState) -> Result<Arc<Route>, WriteError> {
+        // Owners change only with the epoch. Epochs of another cluster, such as one restored from a backup, say nothing of these.
         if let Some(placed) = &*self.route.load()
             && (placed.cluster, placed.epoch) == (state.cluster, state.epoch)
         {
@@ -181,7 +188,7 @@ impl ReplicatedSink {
         let route = Route::of_placement(state)
             .map_err(|slot| WriteError::Unavailable(format!("slot {} has no owner", slot.0)))?;
         let route = Arc::new(route);
-        self.route.store(Some(Arc::new(Placed {
+        self.route.store(Some(Arc::new(RouteOfEpoch {
             cluster: state.cluster,
             epoch: state.epoch,
             route: route.clone(),

@@ -56,6 +56,7 @@ impl Node {
         });
         let attempt = attempt.ok_or(Failed::Other("it was not begun"))?;
         let version = begun.applied.version;
+        // The leader has applied it; this node may not have. What is dropped below must go by a state that knows this attempt.
         if !self.cluster.wait_version(version, CATCH_UP).await {
             return Err(Failed::Other("this node is behind"));
         }
@@ -75,6 +76,7 @@ impl Node {
             version,
         };
         let fetched = self.fetch(&transfer, attempt, pull).await?;
+        // Both before the command: from then on this node is read, and the source may drop its copy.
         self.replicas.sync().await?;
         self.verify(&transfer, &fetched).await?;
         self.cluster.propose(Command::CompleteTransfer { id, attempt }).await?;
@@ -100,6 +102,7 @@ impl Node {
         let silent = |_| Failed::Other("its source is silent");
         while let Some(pulled) = timeout(SILENCE, pulls.next()).await.map_err(silent)? {
             self.wait_while_paused().await;
+            // After the pause, during which it may have been given up.
             if !self.is_running(transfer.id) {
                 return Err(Failed::GivenUp);
             }
@@ -107,7 +110,9 @@ impl Node {
                 Pulled::End(digests) => return Ok(Fetched { digests }),
                 Pulled::Write(mut write) => {
                     number += 1;
+                    // Spans of other slots would not be dropped by the next attempt, nor be seen by the comparison of digests.
                     check(&write, &extent)?;
+                    // Under the ids of an earlier attempt, whose spans were dropped, they would be taken for repeats and not stored.
                     for part in &mut write.parts {
                         part.id = request_id(transfer.id, attempt, number);
                     }

@@ -53,9 +53,12 @@ impl Node {
     /// # Errors
     /// Says why it was not done, or not all of it.
     pub(super) async fn collect(&self) -> Result<(), String> {
+        // First the lock, then the state: an attempt that completed in between would have made this node a replica of what the older
+        // state calls garbage.
         let _extents = self.extents.write().await;
         let state = self.cluster.newest_state().await.map_err(|error| error.to_string())?;
         let id = self.cluster.id();
+        // By the placement, a node that was removed is no replica of anything: it would drop all that it has.
         if state.member(id).is_none() {
             return Ok(());
         }

@@ -69,6 +69,7 @@ impl Refetch {
         if state.member(id).is_none() || !self.node.cluster.unmarked() {
             return Ok(());
         }
+        // The epoch of the first look is kept. That of now is never sealed: each look would begin another one, and none would fetch.
         let last = match &self.last {
             Some((known, last)) if *known == part => *last,
             _ => state.epoch,
@@ -85,6 +86,7 @@ impl Refetch {
             self.engine.give_up_lost();
             return Ok(());
         }
+        // What is still written to cannot be compared with other replicas. An epoch is sealed only once there is a later one.
         if last > state.sealed {
             if last >= state.epoch {
                 let epoch = state.epoch;
@@ -92,6 +94,7 @@ impl Refetch {
             }
             return Ok(());
         }
+        // A replica with a mark may lack the very spans that were lost here.
         if others.keys().any(|other| !state.in_sync(*other)) {
             return Ok(());
         }
@@ -115,6 +118,7 @@ impl Refetch {
                 }
             }
         }
+        // Before the record of the loss goes: a crash in between would lose the spans again, and nobody would know.
         self.node.replicas.sync().await?;
         self.engine.repaired(vec![part]).await?;
         self.node.metrics.refilled.increment(spans);

@@ -149,6 +149,7 @@ impl Node {
             let is_done = collected
                 .as_ref()
                 .is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed);
+            // Each drop rewrites all blocks that hold some of it: one after all moves costs less than one after each.
             let waits = is_busy(&state, self.cluster.id()) && last.elapsed() < AT_LATEST;
             if is_done || waits {
                 continue;

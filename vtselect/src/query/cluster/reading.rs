@@ -182,17 +182,20 @@ impl ExtentReading {
                     self.asker.health.suspect(attempt.id);
                     todo.lost.insert(attempt.id);
                 } else {
+                    // It answered, so other queries may ask it. This one does not wait for it: it would fail the same way.
                     todo.broken.insert(attempt.id);
                 }
                 todo.error = Some((attempt.id, error));
                 self.start(todo)
             }
             Outcome::Overloaded(error) => {
+                // Another replica may have less to do. The error is kept for the case that none is left.
                 todo.broken.insert(attempt.id);
                 todo.overload = Some(error);
                 self.start(todo)
             }
             Outcome::NotInSync => {
+                // The state that the extent was made from may be the older one.
                 self.asker.view.refresh(attempt.version);
                 self.asker.health.note_out_of_sync(attempt.id);
                 todo.out_of_sync.insert(attempt.id);
@@ -213,10 +216,12 @@ impl ExtentReading {
         marked.for_each(|id| self.asker.health.note_out_of_sync(id));
         if let Some(hope) = self.hope(state, &todo) {
             self.asker.view.refresh(state.version);
+            // Half of the time is left for reading, from whoever is there then.
             let patience = hope.min(context.remaining() / 2);
             let now = Instant::now();
             let (until, pause) = todo.patience.unwrap_or((now + patience, PAUSE));
             if now < until {
+                // These may be back after the pause. Broken ones stay out: waiting does not mend them.
                 todo.out_of_sync.clear();
                 todo.lost.clear();
                 todo.patience = Some((until, pause * 2));
@@ -231,6 +236,7 @@ impl ExtentReading {
             let trouble = |id| self.trouble(state, &todo, id);
             return Err(refusal(state, &todo.extent, trouble, todo.error.as_ref()));
         }
+        // Before anything of these nodes is handed on: an API that streams says it in the head of its answer.
         context.mark_partial();
         let first = self.unmarked_reads(state, &todo);
         let second = self.reads(state, &first.missing, |id| self.may_answer(&todo, id));
