@@ -7,7 +7,7 @@
 
 use crate::cluster::state::event::Event;
 use crate::cluster::state::refused::{Refused, known};
-use crate::cluster::{ClusterId, ClusterState, Part, PlacementEntry, Slot, SlotSet};
+use crate::cluster::{ClusterState, Part, PlacementEntry};
 use crate::ids::Epoch;
 
 pub(super) fn reunite(state: &mut ClusterState, part: &Part, last_day: u32) -> Result<Vec<Event>, Refused> {
@@ -72,7 +72,7 @@ fn check(state: &ClusterState, part: &Part) -> Result<(), Refused> {
 mod tests {
     use super::*;
     use crate::cluster::testing::new_member;
-    use crate::cluster::{Command, Extent, NodeId, Settings, apply, plan_reads};
+    use crate::cluster::{ClusterId, Command, Extent, NodeId, Settings, Slot, apply, plan_reads};
 
     const ONE: NodeId = NodeId(1);
     const TWO: NodeId = NodeId(2);
