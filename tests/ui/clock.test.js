@@ -19,7 +19,11 @@ test('times that are shown follow the clock that somebody chooses', async () => 
     const time = /\d\d:\d\d(?=:\d\d)/.exec(await page.locator(shown).first().innerText())?.[0];
     await page.getByRole('button', { name: /^Menu/ }).click();
     await page.getByRole('button', { name: 'UTC', exact: true }).click();
-    await page.locator(shown).first().filter({ hasNotText: `${time}:` }).waitFor();
+    await page
+      .locator(shown)
+      .first()
+      .filter({ hasNotText: `${time}:` })
+      .waitFor();
     await page.close();
   }
 });

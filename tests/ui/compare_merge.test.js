@@ -18,9 +18,15 @@ test('steps match by operation under the same parent, and repeated ones count to
   const one = read(['shop root', 0, 100, ...repeat('cart get', 3, 0, 10), ['db select', 40, 90]]);
   const other = read(['shop root', 0, 50, ['cart get', 0, 10], ['mail send', 20, 30]]);
   const steps = merge([one], [other]);
-  assert.deepEqual(flat(steps).map(({ name, depth, a, b }) => [name, depth, a.calls, b.calls, a.time / 1e6, b.time / 1e6]), [
-    ['root', 0, 1, 1, 100, 50], ['get', 1, 3, 1, 30, 10], ['select', 1, 1, 0, 50, 0], ['send', 1, 0, 1, 0, 10],
-  ]);
+  assert.deepEqual(
+    flat(steps).map(({ name, depth, a, b }) => [name, depth, a.calls, b.calls, a.time / 1e6, b.time / 1e6]),
+    [
+      ['root', 0, 1, 1, 100, 50],
+      ['get', 1, 3, 1, 30, 10],
+      ['select', 1, 1, 0, 50, 0],
+      ['send', 1, 0, 1, 0, 10],
+    ],
+  );
   assert.equal(byDifference(steps)[0]?.name, 'select');
 });
 
@@ -28,5 +34,11 @@ test('of many traces the middle counts', () => {
   const usual = [10, 12, 500].map((end) => read(['shop root', 0, end + 1, ['db select', 0, end]]));
   const rare = read(['shop root', 0, 13, ['db select', 0, 12], ['mail send', 0, 1]]);
   const steps = flat(merge([read(['shop root', 0, 100, ['db select', 0, 90]])], [...usual, rare]));
-  assert.deepEqual(steps.map(({ name, b }) => [name, b.calls, b.time / 1e6]), [['root', 1, 13], ['select', 1, 12]]);
+  assert.deepEqual(
+    steps.map(({ name, b }) => [name, b.calls, b.time / 1e6]),
+    [
+      ['root', 1, 13],
+      ['select', 1, 12],
+    ],
+  );
 });

@@ -213,7 +213,9 @@ test('names of traces have more room than anything else, also in a small window 
   for (const width of [1000, 1300, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     await titles.first().waitFor();
-    const widths = await titles.evaluateAll((all) => all.map((one) => ({ name: one.textContent, width: one.getBoundingClientRect().width })));
+    const widths = await titles.evaluateAll((all) =>
+      all.map((one) => ({ name: one.textContent, width: one.getBoundingClientRect().width })),
+    );
     assert.equal(widths.sort((a, b) => b.width - a.width)[0]?.name, 'Trace', `at ${width} px`);
   }
 });
@@ -240,7 +242,14 @@ test('where no service sent spans, the way to the latest ones is a click', async
 
 test('requests without a name of their service are a click away', async () => {
   const [start, end] = [Date.now() - 1000, Date.now() - 990].map((at) => `${at}000000`);
-  const span = { traceId: 'c'.repeat(32), spanId: 'c'.repeat(16), name: 'of nobody', kind: 2, startTimeUnixNano: start, endTimeUnixNano: end };
+  const span = {
+    traceId: 'c'.repeat(32),
+    spanId: 'c'.repeat(16),
+    name: 'of nobody',
+    kind: 2,
+    startTimeUnixNano: start,
+    endTimeUnixNano: end,
+  };
   const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
   await fetch(`${server}/v1/traces`, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body });
   const page = await browser.page('services');
@@ -257,7 +266,10 @@ test('a call on the map leads to its spans, whatever kind they are of', async ()
   ]);
   const page = await browser.page('map?service=back');
   await page.getByRole('link', { name: /front calls back/ }).click();
-  await page.getByRole('link', { name: /of no kind/ }).first().waitFor();
+  await page
+    .getByRole('link', { name: /of no kind/ })
+    .first()
+    .waitFor();
 });
 
 test('errors are those of a filter with or, and so is the rule that is copied', async () => {
@@ -276,13 +288,19 @@ test('errors are those of a filter with or, and so is the rule that is copied', 
 test('spans that took no time leave the chart of durations to the others', async () => {
   const [trace, start] = ['f'.repeat(32), Date.now() - 60_000];
   const one = { trace, service: 'instant', name: 'tick', kind: 2, start };
-  await send(server, [0, 5, 900].map((duration, at) => ({ ...one, id: String(at + 1).repeat(16), duration })));
+  await send(
+    server,
+    [0, 5, 900].map((duration, at) => ({ ...one, id: String(at + 1).repeat(16), duration })),
+  );
   const page = await browser.page('?q=%22resource_attr:service.name%22:=instant');
   const chart = page.locator('.chart.durations');
   await chart.getByText('10 ms').waitFor();
   assert.equal(await chart.getByText(/ns|µs/).count(), 0);
   await still(page);
-  const cell = await chart.locator('path').first().evaluate((path) => path.getBoundingClientRect().toJSON());
+  const cell = await chart
+    .locator('path')
+    .first()
+    .evaluate((path) => path.getBoundingClientRect().toJSON());
   const box = await chart.boundingBox();
   assert.ok(box);
   await page.mouse.click(cell.right - 1, box.y + box.height - 2);
@@ -394,7 +412,11 @@ test('each state says what it is and what to do, and leaves the other parts alon
     const page = await browser.page('live', { mayFail: true });
     await page.route('**/logsql/traces?*', (route) => route.fulfill({ contentType: 'text/plain', ...answer }));
     await page.getByRole('link', { name: 'Explore', exact: true }).click();
-    await page.locator('.view').filter({ hasText: wanted }).waitFor().catch((error) => assert.fail(`${name}: ${error}`));
+    await page
+      .locator('.view')
+      .filter({ hasText: wanted })
+      .waitFor()
+      .catch((error) => assert.fail(`${name}: ${error}`));
     await page.locator('.chart.durations').waitFor();
     await page.close();
   }

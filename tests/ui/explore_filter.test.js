@@ -64,7 +64,15 @@ test('pipes are kept, also with a | in a text', () => {
   assert.equal(join([part('a:=1 or b:=2'), part('c:=3')]), '(a:=1 or b:=2) c:=3');
 });
 
-const KNOWN = ['name', 'duration', 'status_code', 'resource_attr:env', 'span_attr:http.response.status_code', 'span_attr:http.route', 'span_attr:http.status_code'];
+const KNOWN = [
+  'name',
+  'duration',
+  'status_code',
+  'resource_attr:env',
+  'span_attr:http.response.status_code',
+  'span_attr:http.route',
+  'span_attr:http.status_code',
+];
 
 test('what people type is what they mean', () => {
   for (const [typed, query] of [

@@ -75,10 +75,16 @@ test('time ranges are read as people write them', () => {
   assert.deepEqual(readRange('14:03', now), { from: '2026-01-31T13:58:00Z', to: '2026-01-31T14:08:00Z' });
   // At night, it was before midnight.
   assert.deepEqual(readRange('23:50', now), { from: '2026-01-30T23:45:00Z', to: '2026-01-30T23:55:00Z' });
-  for (const [text = '', range] of [['last 2 hours', '2h'], ['15 minutes', '15m'], ['last hour', '1h'], ['3 Days', '3d']])
+  for (const [text = '', range] of [
+    ['last 2 hours', '2h'],
+    ['15 minutes', '15m'],
+    ['last hour', '1h'],
+    ['3 Days', '3d'],
+  ])
     assert.deepEqual(readRange(text, now), { range }, text);
   const end = iso(BigInt(now) * 1_000_000n);
-  for (const text of ['since 14:00', '14:00 - now']) assert.deepEqual(readRange(text, now), { from: '2026-01-31T14:00:00Z', to: end }, text);
+  for (const text of ['since 14:00', '14:00 - now'])
+    assert.deepEqual(readRange(text, now), { from: '2026-01-31T14:00:00Z', to: end }, text);
   assert.deepEqual(readRange('today', now), { from: '2026-01-31T00:00:00Z', to: end });
   for (const text of ['yesterday', '2026-01-30'])
     assert.deepEqual(readRange(text, now), { from: '2026-01-30T00:00:00Z', to: '2026-01-31T00:00:00Z' }, text);
@@ -103,7 +109,9 @@ test('an axis has each day once, and at its begin, also where clocks are changed
   set('utc', 'no');
   const texts = (/** @type {string} */ from, /** @type {string} */ to, /** @type {number} */ count) => {
     const range = { from: moment(from) ?? 0n, to: moment(to) ?? 0n };
-    return timeTicks(range, count).map((tick) => tick.text).join(' ');
+    return timeTicks(range, count)
+      .map((tick) => tick.text)
+      .join(' ');
   };
   assert.equal(texts('2026-10-22T12:00', '2026-10-29T12:00', 9), '10-23 10-24 10-25 10-26 10-27 10-28 10-29');
   assert.equal(texts('2026-03-26T12:00', '2026-04-02T12:00', 9), '03-27 03-28 03-29 03-30 03-31 04-01 04-02');

@@ -15,12 +15,18 @@ test('rows of durations span what there is, and their numbers add up', () => {
   assert.ok(bucketFrom(low) <= 9_800_000 && bucketFrom(high) > 4_900_000_000 && (high - low) / size <= 31);
   assert.deepEqual(axis(Infinity, 0), axis(1e6, 9.9e8));
   const whole = { low: 6 * PER_DECADE, high: 7 * PER_DECADE, size: 6 };
-  assert.deepEqual([...durations({ total: '9', d0: '2', d1: '2' }, whole)], [
-    [108, 2],
-    [120, 7],
-  ]);
+  assert.deepEqual(
+    [...durations({ total: '9', d0: '2', d1: '2' }, whole)],
+    [
+      [108, 2],
+      [120, 7],
+    ],
+  );
   const step = { at: 0, all: 9, failed: 0, durations: durations({ total: '9', d0: '2', d1: '2' }, whole) };
-  assert.deepEqual([0.1, 0.5].map((part) => Math.log10(quantile(step, part, whole)).toFixed(2)), ['6.33', '7.00']);
+  assert.deepEqual(
+    [0.1, 0.5].map((part) => Math.log10(quantile(step, part, whole)).toFixed(2)),
+    ['6.33', '7.00'],
+  );
 });
 
 test('a selection survives the address', () => {

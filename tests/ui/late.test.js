@@ -122,7 +122,9 @@ test('Go to shows what was typed last, also when ids before it cannot be looked 
 test('rows show the attribute that was chosen last, whatever answer comes last', async () => {
   const trace = randomBytes(16).toString('hex');
   const attributes = { early: 'one', late: 'two' };
-  await send(server, [{ trace, id: '00000000000000e1', service: 'shop', name: 'get', kind: 2, start: Date.now() - 600_000, duration: 10, attributes }]);
+  await send(server, [
+    { trace, id: '00000000000000e1', service: 'shop', name: 'get', kind: 2, start: Date.now() - 600_000, duration: 10, attributes },
+  ]);
   const page = await browser.page(`trace/${trace}`);
   const ofEarly = /outline\?.*early/;
   const release = await hold(page, ofEarly);

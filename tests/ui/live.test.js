@@ -62,7 +62,9 @@ test('after a lost connection no span is listed twice', async () => {
     // The second answer begins with spans that the first one had.
     const names = asked++ ? ['b', 'c'] : ['a', 'b'];
     if (asked > 2) return;
-    const lines = names.map((name) => JSON.stringify({ _time: new Date().toISOString(), trace_id: name, span_id: name, name, duration: '1' }));
+    const lines = names.map((name) =>
+      JSON.stringify({ _time: new Date().toISOString(), trace_id: name, span_id: name, name, duration: '1' }),
+    );
     await route.fulfill({ contentType: 'application/x-ndjson', body: lines.join('\n') });
   });
   await page.getByRole('link', { name: 'Live', exact: true }).click();

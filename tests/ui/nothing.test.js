@@ -9,7 +9,18 @@ let browser;
 before(async () => void (browser = await open()));
 after(() => browser.close());
 
-const VIEWS = ['?', '?tab=differs', '?tab=differs&select=failed', '?tab=errors', '?tab=time', '?tab=groups', 'map?', 'map?service=shop', 'services?', 'services?service=shop'];
+const VIEWS = [
+  '?',
+  '?tab=differs',
+  '?tab=differs&select=failed',
+  '?tab=errors',
+  '?tab=time',
+  '?tab=groups',
+  'map?',
+  'map?service=shop',
+  'services?',
+  'services?service=shop',
+];
 
 test('on an empty store every view says how to send spans', async () => {
   for (const path of VIEWS) {

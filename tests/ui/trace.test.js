@@ -29,7 +29,11 @@ test('each planted cause comes first, and a click selects it', async () => {
   for (const [id, cause, row] of /** @type {const} */ ([
     [PLANTED.slow, /orders SELECT stock.*usually/, /^orders, SELECT stock/],
     [PLANTED.failing, /checkout POST payment-gateway.*connection refused/, /^checkout, POST payment-gateway/],
-    [PLANTED.repeated, new RegExp(`cart GET /price.*×${PLANTED.repeatedCalls}, one after the other`), new RegExp(`^cart, GET /price, ${PLANTED.repeatedCalls} calls`)],
+    [
+      PLANTED.repeated,
+      new RegExp(`cart GET /price.*×${PLANTED.repeatedCalls}, one after the other`),
+      new RegExp(`^cart, GET /price, ${PLANTED.repeatedCalls} calls`),
+    ],
   ])) {
     const page = await browser.page(`trace/${id}`);
     await firstCause(page, cause).click();
@@ -41,9 +45,13 @@ test('each planted cause comes first, and a click selects it', async () => {
 test('details show the attributes of the selected span, and lead on', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await firstCause(page, /SELECT stock/).click();
-  await details(page).getByRole('button', { name: `db.namespace ${PLANTED.slowDatabase}` }).click();
+  await details(page)
+    .getByRole('button', { name: `db.namespace ${PLANTED.slowDatabase}` })
+    .click();
   await details(page).getByRole('button', { name: 'Who else?' }).click();
-  await details(page).getByRole('link', { name: /spans in .* traces/ }).waitFor();
+  await details(page)
+    .getByRole('link', { name: /spans in .* traces/ })
+    .waitFor();
   const keep = await details(page).getByRole('link', { name: 'Keep only' }).getAttribute('href');
   assert.equal(new URL(keep ?? '', page.url()).searchParams.get('q'), `"span_attr:db.namespace":="${PLANTED.slowDatabase}"`);
   await browser.picture(page, 'trace');
@@ -53,13 +61,16 @@ test('keys open an attribute also while text is selected somewhere', async () =>
   const page = await browser.page(`trace/${PLANTED.slow}`);
   await details(page).getByText('enduser.id').waitFor();
   await page.evaluate(() => getSelection()?.selectAllChildren(document.querySelector('h1') ?? document.body));
-  await details(page).getByRole('button', { name: /^enduser.id/ }).press('Enter');
+  await details(page)
+    .getByRole('button', { name: /^enduser.id/ })
+    .press('Enter');
   await details(page).getByRole('button', { name: 'Copy', exact: true }).waitFor();
 });
 
 test('the message of a failure has the width of the details', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
-  const widths = () => Promise.all([details(page), details(page).locator('.message')].map(async (one) => (await one.boundingBox())?.width ?? 0));
+  const widths = () =>
+    Promise.all([details(page), details(page).locator('.message')].map(async (one) => (await one.boundingBox())?.width ?? 0));
   await details(page).locator('.message').waitFor();
   const [whole = 0, message = 0] = await widths();
   assert.ok(message > whole * 0.85, `${message} of ${whole} px`);
@@ -74,7 +85,12 @@ test('the address holds what is seen', async () => {
   await page.waitForURL(/find=stock.*only=matches/);
   await page.reload();
   await isSelected(page, /^orders, SELECT stock/);
-  assert.equal(await tree(page).getByRole('row', { name: /INSERT orders/ }).count(), 0);
+  assert.equal(
+    await tree(page)
+      .getByRole('row', { name: /INSERT orders/ })
+      .count(),
+    0,
+  );
 });
 
 test('find takes filters, and says what is wrong with one', async () => {
@@ -93,11 +109,22 @@ test('find takes filters, and says what is wrong with one', async () => {
 test('find takes comparisons as the pages write them', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
   const field = page.getByRole('textbox', { name: 'Find in this trace' });
-  for (const typed of ['error', 'status = failed', 'kind=client', 'service:checkout', 'took < 1h', 'serviceName = checkout', 'span.kind = client && duration < 1h']) {
+  for (const typed of [
+    'error',
+    'status = failed',
+    'kind=client',
+    'service:checkout',
+    'took < 1h',
+    'serviceName = checkout',
+    'span.kind = client && duration < 1h',
+  ]) {
     await field.fill('duration > 1h');
     await page.getByText('nothing found').waitFor();
     await field.fill(typed);
-    await page.locator('.find').getByText(/^\d+ (found|of \d+)$/).waitFor();
+    await page
+      .locator('.find')
+      .getByText(/^\d+ (found|of \d+)$/)
+      .waitFor();
   }
 });
 
@@ -115,7 +142,12 @@ test('the keyboard alone goes through a trace', async () => {
   await isSelected(page, /^shop, PlaceOrder/);
   await page.keyboard.press('ArrowLeft');
   await selected(page).and(page.locator('[aria-expanded=false]')).waitFor();
-  assert.equal(await tree(page).getByRole('row', { name: /^checkout/ }).count(), 0);
+  assert.equal(
+    await tree(page)
+      .getByRole('row', { name: /^checkout/ })
+      .count(),
+    0,
+  );
   await page.keyboard.press('ArrowRight');
   await page.keyboard.press('ArrowRight');
   await isSelected(page, /^checkout, PlaceOrder/);
@@ -155,24 +187,36 @@ test('a missing parent and clocks that differ are told', async () => {
   const orphan = await browser.page(`trace/${PLANTED.orphan}`);
   await orphan.getByText(/not stored: not sampled, not sent, or lost/).waitFor();
   const skewed = await browser.page(`trace/${PLANTED.skewed}`);
-  await tree(skewed).getByRole('row', { name: /ahead of its time/ }).click();
-  await details(skewed).getByText(/the clocks of the two differ/).waitFor();
+  await tree(skewed)
+    .getByRole('row', { name: /ahead of its time/ })
+    .click();
+  await details(skewed)
+    .getByText(/the clocks of the two differ/)
+    .waitFor();
 });
 
 test('links lead both ways, and a linked trace lies in the same timeline', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
-  await tree(page).getByRole('row', { name: /orders publish/ }).click();
+  await tree(page)
+    .getByRole('row', { name: /orders publish/ })
+    .click();
   await page.getByRole('button', { name: '1 linked trace' }).waitFor();
   await details(page).getByText('named by mailer confirm order').waitFor();
   await details(page).getByRole('button', { name: 'Show below' }).click();
-  await tree(page).getByRole('row', { name: /^mailer, confirm order/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^mailer, confirm order/ })
+    .waitFor();
   // The span that is selected is written there a moment after it.
   await page.waitForURL((url) => url.searchParams.has('with') && url.searchParams.has('span'));
   await page.reload();
-  await tree(page).getByRole('row', { name: /^mailer, confirm order/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^mailer, confirm order/ })
+    .waitFor();
   await details(page).getByRole('link', { name: 'Open' }).click();
   await page.getByRole('heading', { name: 'mailer confirm order' }).waitFor();
-  await details(page).getByText(/leads to trace/).waitFor();
+  await details(page)
+    .getByText(/leads to trace/)
+    .waitFor();
 });
 
 test('a server whose span has the id of its client is below it, and has its own details', async () => {
@@ -186,7 +230,9 @@ test('a server whose span has the id of its client is below it, and has its own 
     { ...asked, service: 'cart', kind: 2, start: start + 20, duration: 30, attributes: { end: 'answers' } },
   ]);
   const page = await browser.page(`trace/${trace}`);
-  await tree(page).getByRole('row', { name: /^cart, get/ }).click();
+  await tree(page)
+    .getByRole('row', { name: /^cart, get/ })
+    .click();
   await details(page).getByText('answers').waitFor();
   await page.waitForURL(new RegExp(`span=${call}`));
   await page.waitForTimeout(300);
@@ -198,8 +244,14 @@ test('a link within the trace leads to no other trace', async () => {
   const [own, other] = Array.from({ length: 2 }, () => randomBytes(16).toString('hex'));
   const [root, child] = ['00000000000000f1', '00000000000000f2'];
   const span = { trace: own, service: 'shop', kind: 2, start: Date.now() - 600_000, duration: 10 };
-  const links = [{ trace: own, span: root }, { trace: other, span: root }];
-  await send(server, [{ ...span, id: root, name: 'first' }, { ...span, id: child, parent: root, name: 'second', links }]);
+  const links = [
+    { trace: own, span: root },
+    { trace: other, span: root },
+  ];
+  await send(server, [
+    { ...span, id: root, name: 'first' },
+    { ...span, id: child, parent: root, name: 'second', links },
+  ]);
   const page = await browser.page(`trace/${own}`);
   await page.getByRole('button', { name: '1 linked trace', exact: true }).waitFor();
 });
@@ -207,7 +259,15 @@ test('a link within the trace leads to no other trace', async () => {
 test('a reload shows linked traces where they were, and the span that was selected in one', async () => {
   const [own, second, third] = Array.from({ length: 3 }, () => randomBytes(16).toString('hex'));
   const start = Date.now() - 600_000;
-  const span = (/** @type {string} */ trace, /** @type {string} */ id, /** @type {string} */ name) => ({ trace, id: id.repeat(16), service: 'shop', name, kind: 2, start, duration: 10 });
+  const span = (/** @type {string} */ trace, /** @type {string} */ id, /** @type {string} */ name) => ({
+    trace,
+    id: id.repeat(16),
+    service: 'shop',
+    name,
+    kind: 2,
+    start,
+    duration: 10,
+  });
   await send(server, [span(own, '1', 'first'), span(second, '2', 'second'), span(third, '3', 'third')]);
   const page = await browser.page('compare');
   // The trace that lies below the other one is there before it.
@@ -274,30 +334,42 @@ test('every view is accessible in both themes, and fits a small window and a pho
 
 test('an attribute can be shown in the rows', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
-  await details(page).getByRole('button', { name: /enduser.id/ }).click();
+  await details(page)
+    .getByRole('button', { name: /enduser.id/ })
+    .click();
   await details(page).getByRole('button', { name: 'In the rows' }).click();
-  await tree(page).getByRole('row', { name: /^shop, POST \/orders, .*, user-\d+/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^shop, POST \/orders, .*, user-\d+/ })
+    .waitFor();
   await page.getByRole('button', { name: 'enduser.id', exact: true }).click();
-  await tree(page).getByRole('row', { name: /^shop, POST \/orders, .*, 201/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^shop, POST \/orders, .*, 201/ })
+    .waitFor();
 });
 
 test('names that are written from right to left stay beside each other in their order', async () => {
   const trace = randomBytes(16).toString('hex');
   const [service, name] = ['חנות', 'הזמנה חדשה'];
-  await send(server, [{ trace, id: '00000000000000b1', service, name, kind: 2, start: Date.now() - 1000, duration: 900, failure: 'refused' }]);
+  await send(server, [
+    { trace, id: '00000000000000b1', service, name, kind: 2, start: Date.now() - 1000, duration: 900, failure: 'refused' },
+  ]);
   /** Where a text begins. What has just been drawn anew has no place. @param {import('playwright-core').Locator} within @returns {Promise<number[]>} */
-  const places = async (within) => (await within.evaluate((element, texts) => {
-    if (!element.isConnected) return null;
-    const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
-    /** @type {Record<string, number>} */
-    const found = {};
-    while (walker.nextNode()) {
-      const range = document.createRange();
-      range.selectNodeContents(walker.currentNode);
-      found[walker.currentNode.textContent ?? ''] = range.getBoundingClientRect().left;
-    }
-    return texts.map((text) => found[text] ?? NaN);
-  }, [service, name])) ?? places(within);
+  const places = async (within) =>
+    (await within.evaluate(
+      (element, texts) => {
+        if (!element.isConnected) return null;
+        const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
+        /** @type {Record<string, number>} */
+        const found = {};
+        while (walker.nextNode()) {
+          const range = document.createRange();
+          range.selectNodeContents(walker.currentNode);
+          found[walker.currentNode.textContent ?? ''] = range.getBoundingClientRect().left;
+        }
+        return texts.map((text) => found[text] ?? NaN);
+      },
+      [service, name],
+    )) ?? places(within);
   const page = await browser.page(`?q=${encodeURIComponent(`"resource_attr:service.name":="${service}"`)}`);
   const [first = NaN, second = NaN] = await places(page.locator('.traces a.whole').first());
   assert.ok(first < second, 'in the list');
@@ -318,21 +390,40 @@ test('names that are written from right to left stay beside each other in their 
 
 test('hiding a service leaves others, whatever signs are in their names', async () => {
   const trace = randomBytes(16).toString('hex');
-  const span = (/** @type {number} */ at, /** @type {string} */ service) =>
-    ({ trace, id: String(at).padStart(16, 'd'), ...(at ? { parent: '0'.padStart(16, 'd') } : {}), service, name: 'get', kind: 2, start: Date.now() - 1000 + at, duration: 900 - at });
-  await send(server, ['shop', 'c,d', 'c', '100%25'].map((service, at) => span(at, service)));
+  const span = (/** @type {number} */ at, /** @type {string} */ service) => ({
+    trace,
+    id: String(at).padStart(16, 'd'),
+    ...(at ? { parent: '0'.padStart(16, 'd') } : {}),
+    service,
+    name: 'get',
+    kind: 2,
+    start: Date.now() - 1000 + at,
+    duration: 900 - at,
+  });
+  await send(
+    server,
+    ['shop', 'c,d', 'c', '100%25'].map((service, at) => span(at, service)),
+  );
   const page = await browser.page(`trace/${trace}`);
   for (const service of ['c,d', '100%25']) {
-    await tree(page).getByRole('row', { name: `${service}, get` }).click();
-    await details(page).getByRole('button', { name: `Hide ${service}` }).click();
+    await tree(page)
+      .getByRole('row', { name: `${service}, get` })
+      .click();
+    await details(page)
+      .getByRole('button', { name: `Hide ${service}` })
+      .click();
     // Elements of rows are used again: the next click must not hold one that is another row then.
-    await tree(page).getByRole('row', { name: `${service}, get` }).waitFor({ state: 'hidden' });
+    await tree(page)
+      .getByRole('row', { name: `${service}, get` })
+      .waitFor({ state: 'hidden' });
   }
   await page.waitForURL(/hide=.*100/);
   await page.reload();
   await page.getByRole('button', { name: 'Show c,d' }).waitFor();
   await page.getByRole('button', { name: 'Show 100%25' }).waitFor();
-  await tree(page).getByRole('row', { name: /^c, get/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^c, get/ })
+    .waitFor();
 });
 
 test('a young trace completes itself', async () => {
@@ -341,8 +432,12 @@ test('a young trace completes itself', async () => {
   await send(server, [{ trace, id: first, service: 'shop', name: 'GET /now', kind: 2, start: Date.now() - 1000, duration: 900 }]);
   const page = await browser.page(`trace/${trace}`);
   await page.getByText('Still arriving').waitFor();
-  await send(server, [{ trace, id: second, parent: first, service: 'cart', name: 'came later', kind: 2, start: Date.now() - 900, duration: 100 }]);
-  await tree(page).getByRole('row', { name: /came later/ }).waitFor();
+  await send(server, [
+    { trace, id: second, parent: first, service: 'cart', name: 'came later', kind: 2, start: Date.now() - 900, duration: 100 },
+  ]);
+  await tree(page)
+    .getByRole('row', { name: /came later/ })
+    .waitFor();
   await page.getByText('1 span came since you opened it').waitFor();
 });
 
@@ -351,7 +446,9 @@ test('details stay as they are when a span comes that began earlier', async () =
   const [root, child] = ['00000000000000d1', '00000000000000d2'];
   const start = Date.now() - 2000;
   const attributes = { 'http.route': '/now' };
-  await send(server, [{ trace, id: child, parent: root, service: 'cart', name: 'read', kind: 2, start: start + 100, duration: 10, attributes }]);
+  await send(server, [
+    { trace, id: child, parent: root, service: 'cart', name: 'read', kind: 2, start: start + 100, duration: 10, attributes },
+  ]);
   const page = await browser.page(`trace/${trace}`);
   await details(page).getByRole('button', { name: 'http.route /now' }).click();
   const copy = details(page).getByRole('button', { name: 'Copy', exact: true });
@@ -400,9 +497,15 @@ test('a file of a Collector opens, with a trace out of several requests', async 
   const page = await browser.page('compare');
   const { resourceSpans } = JSON.parse(await ask(`v3/traces/${PLANTED.failing}`)).result;
   assert.ok(resourceSpans.length > 1);
-  await drop(page, 'traces.json', resourceSpans.map((/** @type {unknown} */ one) => `${JSON.stringify({ resourceSpans: [one] })}\n`).join(''));
+  await drop(
+    page,
+    'traces.json',
+    resourceSpans.map((/** @type {unknown} */ one) => `${JSON.stringify({ resourceSpans: [one] })}\n`).join(''),
+  );
   await page.getByRole('heading', { name: 'shop POST /orders' }).waitFor();
-  await tree(page).getByRole('row', { name: /^checkout, POST payment-gateway/ }).waitFor();
+  await tree(page)
+    .getByRole('row', { name: /^checkout, POST payment-gateway/ })
+    .waitFor();
 });
 
 test('a dropped file opens as a trace', async () => {
@@ -424,40 +527,59 @@ async function best(measure) {
 
 test('50,000 spans: rows at once, find at a key, and smooth scrolling', async () => {
   const page = await browser.page('compare');
-  const opened = (/** @type {string} */ id) => best(() => time(async () => {
-    await page.goto(`${server}/ui/trace/${id}`);
-    await selected(page).waitFor({ timeout: 60_000 });
-  }));
+  const opened = (/** @type {string} */ id) =>
+    best(() =>
+      time(async () => {
+        await page.goto(`${server}/ui/trace/${id}`);
+        await selected(page).waitFor({ timeout: 60_000 });
+      }),
+    );
   const small = await opened(PLANTED.slow);
   const large = await opened(PLANTED.large);
-  const outline = await page.evaluate(() => performance.getEntriesByType('resource').map((entry) => entry.name).find((name) => name.includes('/outline?')) ?? '');
+  const outline = await page.evaluate(
+    () =>
+      performance
+        .getEntriesByType('resource')
+        .map((entry) => entry.name)
+        .find((name) => name.includes('/outline?')) ?? '',
+  );
   const fetched = await best(() => time(async () => (await fetch(outline)).text()));
 
   // Time of the processor, as the machine may have other work.
   const browserSession = await page.context().newCDPSession(page);
   await browserSession.send('Performance.enable', { timeDomain: 'threadTicks' });
-  const worked = async () => ((await browserSession.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration')?.value ?? NaN) * 1000;
+  const worked = async () =>
+    ((await browserSession.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration')?.value ?? NaN) * 1000;
   /** @param {() => Promise<unknown>} act */
   const work = async (act) => {
     const before = await worked();
     await act();
     return (await worked()) - before;
   };
-  const find = await best(() => work(() => page.evaluate(async () => {
-    const input = /** @type {HTMLInputElement} */ (document.querySelector('.find input'));
-    input.value = input.value === 'token' ? 'tokeni' : 'token';
-    input.dispatchEvent(new Event('input'));
-    await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
-  })));
+  const find = await best(() =>
+    work(() =>
+      page.evaluate(async () => {
+        const input = /** @type {HTMLInputElement} */ (document.querySelector('.find input'));
+        input.value = input.value === 'token' ? 'tokeni' : 'token';
+        input.dispatchEvent(new Event('input'));
+        await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
+      }),
+    ),
+  );
   await page.getByText(/ found$/).waitFor();
   await page.getByRole('button', { name: 'matches', exact: true }).click();
-  const scroll = (await best(() => work(() => page.evaluate(async () => {
-    const list = /** @type {HTMLElement} */ (document.querySelector('.timeline'));
-    for (let frame = 0; frame < 30; frame++) {
-      list.scrollTop += 500;
-      await new Promise((done) => requestAnimationFrame(done));
-    }
-  })))) / 30;
+  const scroll =
+    (await best(() =>
+      work(() =>
+        page.evaluate(async () => {
+          const list = /** @type {HTMLElement} */ (document.querySelector('.timeline'));
+          for (let frame = 0; frame < 30; frame++) {
+            list.scrollTop += 500;
+            await new Promise((done) => requestAnimationFrame(done));
+          }
+        }),
+      ),
+    )) / 30;
   const memory = await page.evaluate(() => /** @type {any} */ (performance).memory.usedJSHeapSize / 2 ** 20);
   const times = Object.entries({ outline: fetched, 'small trace': small, 'first rows': large, find, 'a frame of scrolling': scroll });
   const said = `${times.map(([what, took]) => `${what} ${took.toFixed()} ms`).join(', ')}, ${memory.toFixed()} MiB`;

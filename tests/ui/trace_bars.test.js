@@ -19,7 +19,14 @@ test('repeated calls that lie close are strips', () => {
 
 test('parts in any order cover pixels once', () => {
   const cover = new Cover(scale);
-  for (const [from, to] of /** @type {const} */ ([[200, 400], [150, 200], [900, 1200], [300, 350], [-50, 10]])) cover.add(from, to);
+  for (const [from, to] of /** @type {const} */ ([
+    [200, 400],
+    [150, 200],
+    [900, 1200],
+    [300, 350],
+    [-50, 10],
+  ]))
+    cover.add(from, to);
   assert.equal(cover.path(15, 2), 'M0 15h1v2h-1zM15 15h25v2h-25zM90 15h10v2h-10z');
 });
 

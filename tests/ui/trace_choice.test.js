@@ -55,7 +55,12 @@ test('only matches keeps their ancestors, and a subtree stands alone', () => {
 
 test('a large trace opens the ways to failures and the critical path', () => {
   /** @type {Made[]} */
-  const wide = Array.from({ length: 200 }, (_, n) => [`s part${n}`, n, n + 1, ['s deep', n, n + 0.6, ['s deeper', n, n + 0.3, [n === 7 ? 's bad !' : 's fine', n, n + 0.1]]]]);
+  const wide = Array.from({ length: 200 }, (_, n) => [
+    `s part${n}`,
+    n,
+    n + 1,
+    ['s deep', n, n + 0.6, ['s deeper', n, n + 0.3, [n === 7 ? 's bad !' : 's fine', n, n + 0.1]]],
+  ]);
   const trace = made(['s root', 0, 300, ...wide, ['s slow', 250, 299, ['s slower', 251, 298]]]);
   const rows = view(trace).rows();
   assert.ok(rows.includes('4 bad') && rows.includes('2 slower'), 'both ways are open');
@@ -79,7 +84,14 @@ test('find takes words in any order, and knows a filter', () => {
   assert.deepEqual([...findText(trace, 'GET cart')], [at(trace, 'get')]);
   assert.equal(findText(trace, 'price').length, 6);
   assert.equal(findText(trace, '  ').length, 0);
-  assert.deepEqual(['status_code:=2', '"span_attr:a":=b', '{name="x"}', 'GET /cart', 'select a', 'https://x/y'].map(isFilter), [true, true, true, false, false, false]);
+  assert.deepEqual(['status_code:=2', '"span_attr:a":=b', '{name="x"}', 'GET /cart', 'select a', 'https://x/y'].map(isFilter), [
+    true,
+    true,
+    true,
+    false,
+    false,
+    false,
+  ]);
   assert.deepEqual([nextOf([2, 5], 2, 1), nextOf([2, 5], 5, 1), nextOf([2, 5], 2, -1), nextOf([], 0, 1)], [1, 0, 1, -1]);
 });
 
@@ -93,12 +105,19 @@ function blamed(trace, usual) {
     if (median !== undefined) medians.set(operation(trace, span), { calls: 100, median: median * 1e6 });
   }
   const on = onPath(trace, criticalPath(trace, tree, root));
-  return unusual(trace, tree, { root, on, groups: groupsOf(trace, tree).groups, usual: medians })
-    .map((cause) => `${nameOf(trace, cause.span)}${cause.group ? ` ×${cause.group.members.length}` : ''}${cause.usual ? ' slow' : ''}${cause.failed ? ' failed' : ''}`);
+  return unusual(trace, tree, { root, on, groups: groupsOf(trace, tree).groups, usual: medians }).map(
+    (cause) =>
+      `${nameOf(trace, cause.span)}${cause.group ? ` ×${cause.group.members.length}` : ''}${cause.usual ? ' slow' : ''}${cause.failed ? ' failed' : ''}`,
+  );
 }
 
 test('blame goes down to the span that is slower than usual, past what is not known', () => {
-  const trace = made(['shop root', 0, 2000, ['cart get', 10, 1990, ['orders new', 20, 1950, ['db select', 30, 1930]], ['db other', 1955, 1985]]]);
+  const trace = made([
+    'shop root',
+    0,
+    2000,
+    ['cart get', 10, 1990, ['orders new', 20, 1950, ['db select', 30, 1930]], ['db other', 1955, 1985]],
+  ]);
   assert.deepEqual(blamed(trace, { root: 100, get: 90, select: 12, other: 20 }), ['select slow']);
   assert.deepEqual(blamed(trace, { root: 1900, get: 1900, select: 1850, other: 20 }), []);
   assert.deepEqual(blamed(trace, {}), []);
@@ -115,7 +134,13 @@ test('repeated calls are blamed in place of their parent', () => {
 });
 
 test('the failure that came up to the root is named, and one span only once', () => {
-  const trace = made(['shop root !', 0, 100, ['cart get !', 0, 90, ['db select !', 10, 85]], ['s retry', 0, 9, ['s a', 0, 8, ['s b', 0, 7, ['s swallowed !', 1, 2]]]]]);
+  const trace = made([
+    'shop root !',
+    0,
+    100,
+    ['cart get !', 0, 90, ['db select !', 10, 85]],
+    ['s retry', 0, 9, ['s a', 0, 8, ['s b', 0, 7, ['s swallowed !', 1, 2]]]],
+  ]);
   assert.deepEqual(blamed(trace, {}), ['select failed']);
   assert.deepEqual(blamed(trace, { root: 10, get: 9, select: 2 }), ['select slow failed']);
 });

@@ -19,8 +19,14 @@ export function outline(...roots) {
     const mark = /^[!<>?]$/.test(words.at(-1) ?? '') ? words.pop() : '';
     const id = (list.length + 1).toString(16).padStart(16, '0');
     list.push({
-      id, up: mark === '?' ? 'lost' : up, start: start * 1e6, duration: (end - start) * 1e6, kind: KINDS[/** @type {'>'} */ (mark)] ?? 1,
-      status: mark === '!' ? 2 : 0, name: words.join(' '), service,
+      id,
+      up: mark === '?' ? 'lost' : up,
+      start: start * 1e6,
+      duration: (end - start) * 1e6,
+      kind: KINDS[/** @type {'>'} */ (mark)] ?? 1,
+      status: mark === '!' ? 2 : 0,
+      name: words.join(' '),
+      service,
     });
     for (const child of children) add(child, id);
   };

@@ -25,7 +25,10 @@ function times(trace, values) {
 test('a tree has each span before its children, and counts what is below', () => {
   const trace = made(['shop a', 0, 100, ['shop b', 10, 50, ['db c !', 20, 30]], ['shop d', 60, 90]]);
   const tree = treeOf(trace);
-  assert.deepEqual([...tree.order].map((span) => nameOf(trace, span)), ['a', 'b', 'c', 'd']);
+  assert.deepEqual(
+    [...tree.order].map((span) => nameOf(trace, span)),
+    ['a', 'b', 'c', 'd'],
+  );
   assert.deepEqual([tree.below[at(trace, 'a')], tree.failedBelow[at(trace, 'a')], tree.depth[at(trace, 'c')]], [3, 1, 2]);
 });
 
@@ -118,7 +121,10 @@ test('another trace lies below the span that names it, at its own time', () => {
   const other = { ...made(['mail receive', 0, 5, ['mail render', 1, 2]]), origin: trace.origin - 20_000_000n, traceId: 'ff' };
   const both = joined(trace, other, trace.id[0]);
   const tree = treeOf(both);
-  assert.deepEqual([...tree.order].map((span) => `${serviceOf(both, span)} ${nameOf(both, span)} ${both.start[span] / 1e6}`), ['shop send 20', 'mail receive 0', 'mail render 1']);
+  assert.deepEqual(
+    [...tree.order].map((span) => `${serviceOf(both, span)} ${nameOf(both, span)} ${both.start[span] / 1e6}`),
+    ['shop send 20', 'mail receive 0', 'mail render 1'],
+  );
   assert.deepEqual([...both.of], [0, 1, 1]);
   assert.deepEqual(times(both, selfTimes(both, tree)), { send: 10, receive: 4, render: 1 });
 });

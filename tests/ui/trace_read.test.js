@@ -10,25 +10,45 @@ import { address, linksOn } from '../../vtselect/ui/trace/templates.js';
 
 test('values of OTLP keep what they were', () => {
   const attributes = [
-    { key: 'text', value: { stringValue: 'a' } }, { key: 'large', value: { intValue: '9007199254740993' } }, { key: 'flag', value: { boolValue: false } },
-    { key: 'list', value: { arrayValue: { values: [{ intValue: '1' }, { stringValue: 'b' }] } } }, { key: 'none', value: {} },
+    { key: 'text', value: { stringValue: 'a' } },
+    { key: 'large', value: { intValue: '9007199254740993' } },
+    { key: 'flag', value: { boolValue: false } },
+    { key: 'list', value: { arrayValue: { values: [{ intValue: '1' }, { stringValue: 'b' }] } } },
+    { key: 'none', value: {} },
   ];
   const [span] = readOtlp({
-    resourceSpans: [{
-      resource: { attributes: [{ key: 'service.name', value: { stringValue: 'shop' } }] },
-      scopeSpans: [{
-        scope: { name: 'lib', version: '1' },
-        spans: [{
-          spanId: 'aa', startTimeUnixNano: '1763000000000000000', attributes, status: { code: 2, message: 'no' }, droppedEventsCount: 3,
-          events: [{ name: 'late', timeUnixNano: '1763000000000000250' }], links: [{ traceId: 'bb', spanId: 'cc' }],
-        }],
-      }],
-    }],
+    resourceSpans: [
+      {
+        resource: { attributes: [{ key: 'service.name', value: { stringValue: 'shop' } }] },
+        scopeSpans: [
+          {
+            scope: { name: 'lib', version: '1' },
+            spans: [
+              {
+                spanId: 'aa',
+                startTimeUnixNano: '1763000000000000000',
+                attributes,
+                status: { code: 2, message: 'no' },
+                droppedEventsCount: 3,
+                events: [{ name: 'late', timeUnixNano: '1763000000000000250' }],
+                links: [{ traceId: 'bb', spanId: 'cc' }],
+              },
+            ],
+          },
+        ],
+      },
+    ],
   });
   assert.ok(span);
-  assert.deepEqual(span.attributes.map(({ key, value }) => `${key}=${value}`), ['flag=false', 'large=9007199254740993', 'list=[1,"b"]', 'none=', 'text=a']);
+  assert.deepEqual(
+    span.attributes.map(({ key, value }) => `${key}=${value}`),
+    ['flag=false', 'large=9007199254740993', 'list=[1,"b"]', 'none=', 'text=a'],
+  );
   assert.deepEqual([span.message, span.events[0]?.at, span.links[0]?.traceId, span.dropped], ['no', 250, 'bb', ['3 events']]);
-  assert.deepEqual(span.scope.map(({ value }) => value), ['lib', '1']);
+  assert.deepEqual(
+    span.scope.map(({ value }) => value),
+    ['lib', '1'],
+  );
 });
 
 test('a trace of Jaeger is read with parents, failures and links', () => {
@@ -36,33 +56,80 @@ test('a trace of Jaeger is read with parents, failures and links', () => {
     traceID: 'aa',
     processes: { p1: { serviceName: 'shop', tags: [{ key: 'host', type: 'string', value: 'h1' }] } },
     spans: [
-      { traceID: 'aa', spanID: '2', operationName: 'get', processID: 'p1', startTime: 2000, duration: 500, tags: [{ key: 'error', type: 'bool', value: true }, { key: 'span.kind', type: 'string', value: 'client' }],
-        references: [{ refType: 'FOLLOWS_FROM', traceID: 'ff', spanID: '9' }, { refType: 'CHILD_OF', traceID: 'aa', spanID: '1' }], logs: [{ timestamp: 2100, fields: [{ key: 'event', type: 'string', value: 'retry' }] }] },
+      {
+        traceID: 'aa',
+        spanID: '2',
+        operationName: 'get',
+        processID: 'p1',
+        startTime: 2000,
+        duration: 500,
+        tags: [
+          { key: 'error', type: 'bool', value: true },
+          { key: 'span.kind', type: 'string', value: 'client' },
+        ],
+        references: [
+          { refType: 'FOLLOWS_FROM', traceID: 'ff', spanID: '9' },
+          { refType: 'CHILD_OF', traceID: 'aa', spanID: '1' },
+        ],
+        logs: [{ timestamp: 2100, fields: [{ key: 'event', type: 'string', value: 'retry' }] }],
+      },
       { traceID: 'aa', spanID: '1', operationName: 'root', processID: 'p1', startTime: 1000, duration: 3000, tags: [], references: [] },
-      { traceID: 'aa', spanID: '3', operationName: 'lost', processID: 'p1', startTime: 3000, duration: 1, references: [{ refType: 'CHILD_OF', traceID: 'aa', spanID: '7' }] },
+      {
+        traceID: 'aa',
+        spanID: '3',
+        operationName: 'lost',
+        processID: 'p1',
+        startTime: 3000,
+        duration: 1,
+        references: [{ refType: 'CHILD_OF', traceID: 'aa', spanID: '7' }],
+      },
     ],
   };
   const read = readOutline(jaegerOutline(trace));
   assert.deepEqual([[...read.parent], [...read.start], [...read.status], read.kind[1]], [[-1, 0, -2], [0, 1e6, 2e6], [0, 2, 0], 3]);
   assert.equal(serviceOf(read, 1), 'shop');
   const full = jaegerSpan(trace, trace.spans[0]);
-  assert.deepEqual([full.events[0], full.links[0]?.traceId, full.resource.length], [{ name: 'retry', at: 100_000, attributes: [] }, 'ff', 2]);
+  assert.deepEqual(
+    [full.events[0], full.links[0]?.traceId, full.resource.length],
+    [{ name: 'retry', at: 100_000, attributes: [] }, 'ff', 2],
+  );
 });
 
 test('events are put together from the fields of a row', () => {
   const row = {
-    span_id: 'aa', 'event:event_name:0': 'exception', 'event:event_time_unix_nano:0': '1500', 'event:event_attr:exception.message:0': 'refused',
-    'event:event_name:1': 'retry', 'event:event_time_unix_nano:1': '1700', 'event:event_attr:attempt:1': '2',
+    span_id: 'aa',
+    'event:event_name:0': 'exception',
+    'event:event_time_unix_nano:0': '1500',
+    'event:event_attr:exception.message:0': 'refused',
+    'event:event_name:1': 'retry',
+    'event:event_time_unix_nano:1': '1700',
+    'event:event_attr:attempt:1': '2',
   };
-  assert.deepEqual(eventsOf(row, 1000n).map(({ at, name, text, failed }) => [at, name, text, failed]), [[500, 'exception', 'refused', true], [700, 'retry', 'attempt = 2', false]]);
+  assert.deepEqual(
+    eventsOf(row, 1000n).map(({ at, name, text, failed }) => [at, name, text, failed]),
+    [
+      [500, 'exception', 'refused', true],
+      [700, 'retry', 'attempt = 2', false],
+    ],
+  );
 });
 
 test('links to other systems are escaped, and left out where a value is missing', () => {
-  const known = { trace_id: 'ab', start: 1_763_000_000_000_000_000n, end: 1_763_000_001_000_000_000n, attributes: new Map([['service.name', 'a&b']]) };
-  assert.equal(address('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', known),
-    'https://logs.example/?q=ab&s=a%26b&from=2025-11-13T02%3A13%3A15Z&to=1763000001000');
+  const known = {
+    trace_id: 'ab',
+    start: 1_763_000_000_000_000_000n,
+    end: 1_763_000_001_000_000_000n,
+    attributes: new Map([['service.name', 'a&b']]),
+  };
+  assert.equal(
+    address('https://logs.example/?q={trace_id}&s={service.name}&from={start-5s}&to={end.ms}', known),
+    'https://logs.example/?q=ab&s=a%26b&from=2025-11-13T02%3A13%3A15Z&to=1763000001000',
+  );
   assert.equal(address('https://logs.example/{span_id}', known), null);
   assert.equal(address('javascript:alert({trace_id})', known), null);
-  const templates = [{ name: 'Logs', on: 'trace', url: 'https://x/{trace_id}' }, { name: 'Host', on: 'host', url: 'https://y/' }];
+  const templates = [
+    { name: 'Logs', on: 'trace', url: 'https://x/{trace_id}' },
+    { name: 'Host', on: 'host', url: 'https://y/' },
+  ];
   assert.deepEqual(linksOn(templates, 'trace', known), [{ name: 'Logs', href: 'https://x/ab' }]);
 });

@@ -93,9 +93,7 @@ test('is the new version fine: versions side by side', async () => {
   // The page before, which stays until then, has links to the service as well.
   await page.getByRole('heading', { name: 'Services', exact: true }).waitFor();
   await by.click(page.getByRole('link', { name: 'checkout' }));
-  const bad = page
-    .locator('section', { hasText: 'Versions' })
-    .getByRole('row', { name: PLANTED.failingVersion });
+  const bad = page.locator('section', { hasText: 'Versions' }).getByRole('row', { name: PLANTED.failingVersion });
   await bad.waitFor();
   const failed = Number(/([\d.]+) %/.exec(await bad.innerText())?.[1]);
   assert.ok(failed > 70 * PLANTED.failingShare, `${failed} % failed`);

@@ -41,7 +41,13 @@ export async function open() {
      * @returns {Promise<Page>} Once it is loaded
      */
     async page(path = '', { width = 1440, theme = 'light', mayFail = false, context = {} } = {}) {
-      const own = await chromiumBrowser.newContext({ viewport: { width, height: 900 }, colorScheme: theme, locale: 'en-GB', timezoneId: 'Europe/Berlin', ...context });
+      const own = await chromiumBrowser.newContext({
+        viewport: { width, height: 900 },
+        colorScheme: theme,
+        locale: 'en-GB',
+        timezoneId: 'Europe/Berlin',
+        ...context,
+      });
       own.setDefaultTimeout(PATIENCE);
       const page = await own.newPage();
       /** @type {string[]} */
@@ -111,15 +117,19 @@ async function rested(page) {
 
 /** Waits until nothing on the page changes any more, and no part of it waits for an answer. @param {Page} page */
 export async function still(page) {
-  const changes = () => page.evaluate(() => new Promise((done) => {
-    let seen = 0;
-    const observer = new MutationObserver((list) => (seen += list.length));
-    observer.observe(document.body, { subtree: true, childList: true, attributes: true });
-    setTimeout(() => {
-      observer.disconnect();
-      done(seen + document.querySelectorAll('[aria-busy="true"]').length);
-    }, 500);
-  }));
+  const changes = () =>
+    page.evaluate(
+      () =>
+        new Promise((done) => {
+          let seen = 0;
+          const observer = new MutationObserver((list) => (seen += list.length));
+          observer.observe(document.body, { subtree: true, childList: true, attributes: true });
+          setTimeout(() => {
+            observer.disconnect();
+            done(seen + document.querySelectorAll('[aria-busy="true"]').length);
+          }, 500);
+        }),
+    );
   for (let tries = 0; tries < 120; tries++) if ((await changes()) === 0) return;
   assert.fail('the page does not come to rest');
 }
@@ -171,18 +181,22 @@ const COLOURS = { type: 'rule', values: ['color-contrast'] };
 export async function accessible(page, rules = ALL) {
   // By the debugger's way in, which the page's policy does not bind.
   if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(AXE);
-  const look = () => page.evaluate(async (runOnly) => {
-    const { axe } = /** @type {any} */ (window);
-    let wasGrey = document.querySelector('[aria-busy="true"]') !== null;
-    const observer = new MutationObserver(() => (wasGrey = true));
-    observer.observe(document.body, { subtree: true, attributeFilter: ['aria-busy'] });
-    const { violations } = await axe.run(document, { runOnly, resultTypes: ['violations'] });
-    observer.disconnect();
-    const found = violations.map((/** @type {any} */ rule) => ({
-      rule: rule.id, impact: rule.impact, help: rule.help, where: rule.nodes.slice(0, 5).map((/** @type {any} */ node) => `${node.target} ${node.failureSummary}`),
-    }));
-    return { found, wasGrey };
-  }, rules);
+  const look = () =>
+    page.evaluate(async (runOnly) => {
+      const { axe } = /** @type {any} */ (window);
+      let wasGrey = document.querySelector('[aria-busy="true"]') !== null;
+      const observer = new MutationObserver(() => (wasGrey = true));
+      observer.observe(document.body, { subtree: true, attributeFilter: ['aria-busy'] });
+      const { violations } = await axe.run(document, { runOnly, resultTypes: ['violations'] });
+      observer.disconnect();
+      const found = violations.map((/** @type {any} */ rule) => ({
+        rule: rule.id,
+        impact: rule.impact,
+        help: rule.help,
+        where: rule.nodes.slice(0, 5).map((/** @type {any} */ node) => `${node.target} ${node.failureSummary}`),
+      }));
+      return { found, wasGrey };
+    }, rules);
   await rested(page);
   let { found, wasGrey } = await look();
   // What waits for an answer is grey meanwhile, and has less contrast than it should: that is looked at again.

@@ -108,14 +108,34 @@ function browse(trace, start) {
   const page = random.of(['/products', '/products/{id}', '/']);
   const duration = random.about(38);
   const root = trace.span(undefined, {
-    service: 'shop', name: `GET ${page}`, kind: 2, start, duration,
-    attributes: { 'http.request.method': 'GET', 'http.route': page, 'http.response.status_code': 200, 'enduser.id': `user-${random.below(4000)}` },
+    service: 'shop',
+    name: `GET ${page}`,
+    kind: 2,
+    start,
+    duration,
+    attributes: {
+      'http.request.method': 'GET',
+      'http.route': page,
+      'http.response.status_code': 200,
+      'enduser.id': `user-${random.below(4000)}`,
+    },
   });
   const catalogue = trace.call(root, { service: 'catalogue', name: 'ListProducts', start: start + 3, duration: duration * 0.8 });
   const hit = random.is(0.7);
-  trace.span(catalogue, { service: 'catalogue', name: 'GET products', kind: 3, start: start + 4, duration: random.about(0.8), attributes: { 'db.system.name': 'redis', 'cache.hit': hit } });
+  trace.span(catalogue, {
+    service: 'catalogue',
+    name: 'GET products',
+    kind: 3,
+    start: start + 4,
+    duration: random.about(0.8),
+    attributes: { 'db.system.name': 'redis', 'cache.hit': hit },
+  });
   if (hit) return;
-  const attributes = { 'db.system.name': 'postgresql', 'db.namespace': 'catalogue-1', 'db.query.text': 'SELECT id, name, price FROM products WHERE category = $1' };
+  const attributes = {
+    'db.system.name': 'postgresql',
+    'db.namespace': 'catalogue-1',
+    'db.query.text': 'SELECT id, name, price FROM products WHERE category = $1',
+  };
   trace.span(catalogue, { service: 'catalogue', name: 'SELECT products', kind: 3, start: start + 6, duration: duration * 0.5, attributes });
 }
 
@@ -125,14 +145,32 @@ function cart(trace, start, articles) {
   const prices = Array.from({ length: articles }, () => random.about(2.2));
   const total = prices.reduce((sum, price) => sum + price + 1, 0);
   const root = trace.span(undefined, {
-    service: 'shop', name: 'GET /cart', kind: 2, start, duration: total + 12,
+    service: 'shop',
+    name: 'GET /cart',
+    kind: 2,
+    start,
+    duration: total + 12,
     attributes: { 'http.request.method': 'GET', 'http.route': '/cart', 'http.response.status_code': 200, 'cart.articles': articles },
   });
   const own = trace.call(root, { service: 'cart', name: 'GetCart', start: start + 2, duration: total + 8 });
-  trace.span(own, { service: 'cart', name: 'HGETALL cart', kind: 3, start: start + 3, duration: random.about(0.9), attributes: { 'db.system.name': 'redis' } });
+  trace.span(own, {
+    service: 'cart',
+    name: 'HGETALL cart',
+    kind: 3,
+    start: start + 3,
+    duration: random.about(0.9),
+    attributes: { 'db.system.name': 'redis' },
+  });
   let at = start + 6;
   for (const price of prices) {
-    trace.span(own, { service: 'cart', name: 'GET /price', kind: 3, start: at, duration: price, attributes: { 'http.request.method': 'GET', 'server.address': 'price' } });
+    trace.span(own, {
+      service: 'cart',
+      name: 'GET /price',
+      kind: 3,
+      start: at,
+      duration: price,
+      attributes: { 'http.request.method': 'GET', 'server.address': 'price' },
+    });
     at += price + 1;
   }
 }
@@ -150,25 +188,78 @@ function order(trace, start, fate) {
   const duration = stock + pay + 45;
   const failed = fate.fails ? { failure: 'payment failed' } : {};
   const root = trace.span(undefined, {
-    service: 'shop', name: 'POST /orders', kind: 2, start, duration, ...failed,
-    attributes: { 'http.request.method': 'POST', 'http.route': '/orders', 'http.response.status_code': fate.fails ? 502 : 201, 'enduser.id': `user-${random.below(4000)}` },
+    service: 'shop',
+    name: 'POST /orders',
+    kind: 2,
+    start,
+    duration,
+    ...failed,
+    attributes: {
+      'http.request.method': 'POST',
+      'http.route': '/orders',
+      'http.response.status_code': fate.fails ? 502 : 201,
+      'enduser.id': `user-${random.below(4000)}`,
+    },
   });
-  const checkout = trace.call(root, { service: 'checkout', version: fate.version, name: 'PlaceOrder', start: start + 4, duration: duration - 8, ...failed });
+  const checkout = trace.call(root, {
+    service: 'checkout',
+    version: fate.version,
+    name: 'PlaceOrder',
+    start: start + 4,
+    duration: duration - 8,
+    ...failed,
+  });
   const orders = trace.call(checkout, { service: 'orders', name: 'Reserve', start: start + 8, duration: stock + 12 });
   trace.span(orders, {
-    service: 'orders', name: 'SELECT stock', kind: 3, start: start + 10, duration: stock,
-    attributes: { 'db.system.name': 'postgresql', 'db.namespace': fate.database, 'db.query.text': 'SELECT amount FROM stock WHERE article = ANY($1) FOR UPDATE' },
+    service: 'orders',
+    name: 'SELECT stock',
+    kind: 3,
+    start: start + 10,
+    duration: stock,
+    attributes: {
+      'db.system.name': 'postgresql',
+      'db.namespace': fate.database,
+      'db.query.text': 'SELECT amount FROM stock WHERE article = ANY($1) FOR UPDATE',
+    },
   });
-  trace.span(orders, { service: 'orders', name: 'INSERT orders', kind: 3, start: start + stock + 12, duration: random.about(5), attributes: { 'db.system.name': 'postgresql', 'db.namespace': fate.database } });
+  trace.span(orders, {
+    service: 'orders',
+    name: 'INSERT orders',
+    kind: 3,
+    start: start + stock + 12,
+    duration: random.about(5),
+    attributes: { 'db.system.name': 'postgresql', 'db.namespace': fate.database },
+  });
   const paying = start + stock + 24;
   const refused = { name: 'exception', at: 1, attributes: { 'exception.type': 'ConnectionRefused', 'exception.message': REFUSED } };
   trace.span(checkout, {
-    service: 'checkout', version: fate.version, name: 'POST payment-gateway', kind: 3, start: paying, duration: pay,
-    attributes: { 'server.address': 'payment-gateway', 'server.port': 443 }, ...(fate.fails ? { failure: REFUSED, events: [refused] } : {}),
+    service: 'checkout',
+    version: fate.version,
+    name: 'POST payment-gateway',
+    kind: 3,
+    start: paying,
+    duration: pay,
+    attributes: { 'server.address': 'payment-gateway', 'server.port': 443 },
+    ...(fate.fails ? { failure: REFUSED, events: [refused] } : {}),
   });
   if (fate.fails) return;
-  const sent = trace.span(checkout, { service: 'checkout', version: fate.version, name: 'orders publish', kind: 4, start: paying + pay + 1, duration: 1, attributes: { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' } });
-  trace.span(sent, { service: 'shipping', name: 'orders process', kind: 5, start: paying + pay + 20, duration: random.about(30), attributes: { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' } });
+  const sent = trace.span(checkout, {
+    service: 'checkout',
+    version: fate.version,
+    name: 'orders publish',
+    kind: 4,
+    start: paying + pay + 1,
+    duration: 1,
+    attributes: { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' },
+  });
+  trace.span(sent, {
+    service: 'shipping',
+    name: 'orders process',
+    kind: 5,
+    start: paying + pay + 20,
+    duration: random.about(30),
+    attributes: { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' },
+  });
 }
 
 /** @param {Random} random @param {boolean} trouble @returns {Fate} */
@@ -206,18 +297,36 @@ function planted(random, now) {
   cart(repeated, at(9), PLANTED.repeatedCalls);
   const linked = trace(PLANTED.linked);
   const cause = slow.spans.find((span) => span.kind === 4);
-  linked.span(undefined, { service: 'mailer', name: 'confirm order', kind: 5, start: at(7.5), duration: 40, links: cause ? [{ trace: cause.trace, span: cause.id }] : [] });
+  linked.span(undefined, {
+    service: 'mailer',
+    name: 'confirm order',
+    kind: 5,
+    start: at(7.5),
+    duration: 40,
+    links: cause ? [{ trace: cause.trace, span: cause.id }] : [],
+  });
   const orphan = trace(PLANTED.orphan);
   order(orphan, at(10), usual);
   orphan.spans = orphan.spans.filter((span) => span.name !== 'Reserve' || span.kind !== 2);
-  return [failing, slow, repeated, linked, orphan, markup(trace(PLANTED.markup), at(11)), skewed(trace(PLANTED.skewed), at(12))].map((made) => made.spans);
+  return [failing, slow, repeated, linked, orphan, markup(trace(PLANTED.markup), at(11)), skewed(trace(PLANTED.skewed), at(12))].map(
+    (made) => made.spans,
+  );
 }
 
 /** Every text that a page may show looks like HTML. @param {Trace} trace @param {number} start */
 function markup(trace, start) {
   const text = PLANTED.markupText;
   const events = [{ name: text, attributes: { 'exception.type': text, 'exception.message': text, [text]: text } }];
-  const root = trace.span(undefined, { service: text, name: text, kind: 2, start, duration: 50, failure: text, events, attributes: { [text]: text, 'db.query.text': text } });
+  const root = trace.span(undefined, {
+    service: text,
+    name: text,
+    kind: 2,
+    start,
+    duration: 50,
+    failure: text,
+    events,
+    attributes: { [text]: text, 'db.query.text': text },
+  });
   trace.call(root, { service: `${text}2`, name: text, start: start + 5, duration: 30, failure: text });
   return trace;
 }
@@ -238,12 +347,26 @@ function large(random, start, spans) {
   for (let batch = 0; trace.spans.length < spans; batch++) {
     const length = duration / batches;
     const from = start + batch * length;
-    const own = trace.span(root, { service: 'indexer', name: 'batch', kind: 1, start: from, duration: length * 0.98, attributes: { 'batch.number': batch } });
+    const own = trace.span(root, {
+      service: 'indexer',
+      name: 'batch',
+      kind: 1,
+      start: from,
+      duration: length * 0.98,
+      attributes: { 'batch.number': batch },
+    });
     for (let item = 0; item < 499 && trace.spans.length < spans; item++) {
       const begin = from + (item * length * 0.98) / 499;
       const service = random.of(['catalogue', 'search', 'indexer']);
       const failure = batch === 3 && item === 7 ? { failure: 'document too large' } : {};
-      trace.span(own, { service, name: random.of(['read product', 'write document', 'tokenize']), kind: 3, start: begin, duration: random.about(1.5), ...failure });
+      trace.span(own, {
+        service,
+        name: random.of(['read product', 'write document', 'tokenize']),
+        kind: 3,
+        start: begin,
+        duration: random.about(1.5),
+        ...failure,
+      });
     }
   }
   return trace.spans;

@@ -28,7 +28,10 @@ async function all() {
 }
 
 const given = process.env['VT_UI_URL'];
-const [server, browser] = await Promise.all([given ? { url: given, stop: async () => {} } : startWithCorpus(), chromium.launchServer(LAUNCH)]);
+const [server, browser] = await Promise.all([
+  given ? { url: given, stop: async () => {} } : startWithCorpus(),
+  chromium.launchServer(LAUNCH),
+]);
 const screenshots = process.env['VT_UI_SCREENSHOTS'] ?? (await mkdtemp(join(tmpdir(), 'ui-screenshots-')));
 const env = { ...process.env, VT_UI_URL: server.url, VT_UI_BROWSER: browser.wsEndpoint(), VT_UI_SCREENSHOTS: screenshots };
 // Pages beside each other would make times meaningless.

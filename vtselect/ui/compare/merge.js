@@ -38,8 +38,14 @@ export function merge(a, b) {
     const { service, name, kind } = merged;
     /** @type {Step} */
     const step = {
-      service, name, kind, a: side(merged, 0, a.length), b: side(merged, a.length, reads.length),
-      parent, depth: parent ? parent.depth + 1 : 0, children: [],
+      service,
+      name,
+      kind,
+      a: side(merged, 0, a.length),
+      b: side(merged, a.length, reads.length),
+      parent,
+      depth: parent ? parent.depth + 1 : 0,
+      children: [],
     };
     // What less than half of the traces do is not in their median.
     if (step.a.calls === 0 && step.b.calls === 0) continue;
@@ -59,7 +65,14 @@ function add(top, { trace, tree, self }, number, total) {
     let merged = parent.children.get(key);
     if (!merged) {
       const sides = Array.from({ length: total }, nothing);
-      merged = { service: serviceOf(trace, span), name: nameOf(trace, span), kind: trace.kind[span] ?? 0, sides, parent, children: new Map() };
+      merged = {
+        service: serviceOf(trace, span),
+        name: nameOf(trace, span),
+        kind: trace.kind[span] ?? 0,
+        sides,
+        parent,
+        children: new Map(),
+      };
       parent.children.set(key, merged);
     }
     places[span] = merged;
@@ -75,7 +88,8 @@ function add(top, { trace, tree, self }, number, total) {
 /** The median of each number, with the trace in the middle as the example. @param {Side[]} sides @returns {Side} */
 function middle(sides) {
   if (sides.length === 1) return sides[0] ?? nothing();
-  const median = (/** @type {'calls' | 'time' | 'own'} */ what) => sides.map((side) => side[what]).sort((a, b) => a - b)[sides.length >> 1] ?? 0;
+  const median = (/** @type {'calls' | 'time' | 'own'} */ what) =>
+    sides.map((side) => side[what]).sort((a, b) => a - b)[sides.length >> 1] ?? 0;
   const time = median('time');
   const example = sides.find((side) => side.time === time && side.calls > 0) ?? nothing();
   return { calls: median('calls'), time, own: median('own'), longest: example.longest, trace: example.trace, span: example.span };

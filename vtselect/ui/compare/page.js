@@ -39,9 +39,12 @@ export function open(root, page) {
       part.cancel();
       return fill(part.body, notice('Which traces?', form('', '')));
     }
-    void part.show((signal) => both(a, b, signal), ({ one, others }, body) => {
-      order = draw(body, a, b, one, others);
-    });
+    void part.show(
+      (signal) => both(a, b, signal),
+      ({ one, others }, body) => {
+        order = draw(body, a, b, one, others);
+      },
+    );
   };
   ask();
   watch(ask, page.signal);
@@ -68,9 +71,16 @@ async function both(a, b, signal) {
 function draw(body, a, b, one, others) {
   if (!one || others.length === 0) {
     const missing = !one ? a : b;
-    fill(body, missing === USUAL
-      ? notice('Nothing to compare with', make('p', {}, 'In the hour before this trace there was no other request of its kind.'), form(a, ''))
-      : notice('This trace is not stored', make('p', { class: 'server' }, missing), form(one ? a : '', one ? '' : b)));
+    fill(
+      body,
+      missing === USUAL
+        ? notice(
+            'Nothing to compare with',
+            make('p', {}, 'In the hour before this trace there was no other request of its kind.'),
+            form(a, ''),
+          )
+        : notice('This trace is not stored', make('p', { class: 'server' }, missing), form(one ? a : '', one ? '' : b)),
+    );
     return () => {};
   }
   const steps = merge([one], others);
@@ -80,8 +90,14 @@ function draw(body, a, b, one, others) {
   const list = make('div', { class: 'scroll' });
   const [took, other] = [lengthOf(one), median(others.map(lengthOf))];
   const more = took - other;
-  const views = make('nav', { class: 'tabs', 'aria-label': 'Order' }, [['', 'Largest difference'], ['tree', 'As a tree']].map(([view = '', title]) =>
-    make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)));
+  const views = make(
+    'nav',
+    { class: 'tabs', 'aria-label': 'Order' },
+    [
+      ['', 'Largest difference'],
+      ['tree', 'As a tree'],
+    ].map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)),
+  );
   const show = () => {
     for (const tab of views.children) {
       if (tab.getAttribute('data-view') === get('view')) tab.setAttribute('aria-current', 'true');
@@ -89,12 +105,29 @@ function draw(body, a, b, one, others) {
     }
     fill(list, stepTable(steps, { names, colours, tree: get('view') === 'tree' }));
   };
-  fill(body,
-    make('header', { class: 'sides' }, side(names.a, one), usual ? usualSide(others, other) : side(names.b, /** @type {Read} */ (others[0])),
-      make('p', { class: 'compared-sum' }, make('b', { class: more > other / 2 ? 'warning' : null }, duration(Math.abs(more))), more >= 0 ? ' slower' : ' faster',
-        !usual && make('button', { type: 'button', class: 'act', onclick: () => go(link('compare', { a: b, b: a })) }, 'Swap'))),
-    make('div', { class: 'line' }, views, make('span', { class: 'push second small' }, usual ? 'Calls and times of the usual one are medians.' : '')),
-    list);
+  fill(
+    body,
+    make(
+      'header',
+      { class: 'sides' },
+      side(names.a, one),
+      usual ? usualSide(others, other) : side(names.b, /** @type {Read} */ (others[0])),
+      make(
+        'p',
+        { class: 'compared-sum' },
+        make('b', { class: more > other / 2 ? 'warning' : null }, duration(Math.abs(more))),
+        more >= 0 ? ' slower' : ' faster',
+        !usual && make('button', { type: 'button', class: 'act', onclick: () => go(link('compare', { a: b, b: a })) }, 'Swap'),
+      ),
+    ),
+    make(
+      'div',
+      { class: 'line' },
+      views,
+      make('span', { class: 'push second small' }, usual ? 'Calls and times of the usual one are medians.' : ''),
+    ),
+    list,
+  );
   show();
   return show;
 }
@@ -108,26 +141,58 @@ const median = (values) => values.sort((a, b) => a - b)[values.length >> 1] ?? 0
 function side(title, read) {
   const { trace, tree } = read;
   const root = mainRoot(trace, tree);
-  return make('a', { class: 'compared', href: link(`trace/${trace.traceId}`) }, make('span', { class: 'second small' }, title),
+  return make(
+    'a',
+    { class: 'compared', href: link(`trace/${trace.traceId}`) },
+    make('span', { class: 'second small' }, title),
     make('span', { class: 'cut' }, serviceOf(trace, root), ' ', make('b', {}, nameOf(trace, root))),
-    make('span', {}, make('b', {}, duration(lengthOf(read))), make('span', { class: 'second' }, `  ·  ${counted(trace.count, 'span')}  ·  ${when(trace.origin)}`)));
+    make(
+      'span',
+      {},
+      make('b', {}, duration(lengthOf(read))),
+      make('span', { class: 'second' }, `  ·  ${counted(trace.count, 'span')}  ·  ${when(trace.origin)}`),
+    ),
+  );
 }
 
 /** @param {Read[]} others @param {number} took */
 function usualSide(others, took) {
-  return make('div', { class: 'compared' }, make('span', { class: 'second small' }, 'Usual'),
+  return make(
+    'div',
+    { class: 'compared' },
+    make('span', { class: 'second small' }, 'Usual'),
     make('span', { class: 'cut' }, `The middle of ${counted(others.length, 'trace')} from the hour before`),
-    make('span', {}, make('b', {}, duration(took)), make('span', { class: 'second' }, `  ·  ${counted(median(others.map(({ trace }) => trace.count)), 'span')}`)));
+    make(
+      'span',
+      {},
+      make('b', {}, duration(took)),
+      make('span', { class: 'second' }, `  ·  ${counted(median(others.map(({ trace }) => trace.count)), 'span')}`),
+    ),
+  );
 }
 
 /** @param {string} a @param {string} b */
 function form(a, b) {
   const field = (/** @type {string} */ name, /** @type {string} */ label, /** @type {string} */ value) =>
-    make('label', { class: 'field' }, label, make('input', { name, value, 'aria-label': `Id of ${label}`, spellcheck: 'false', autocomplete: 'off' }));
-  return make('form', { class: 'ids', onsubmit: (/** @type {SubmitEvent} */ event) => {
-    event.preventDefault();
-    const typed = new FormData(/** @type {HTMLFormElement} */ (event.target));
-    const id = (/** @type {string} */ name) => String(typed.get(name)).trim().toLowerCase().replaceAll('-', '');
-    change({ a: id('a'), b: id('b') || USUAL });
-  } }, field('a', 'this trace', a), field('b', 'another, or “usual”', b || USUAL), make('button', { class: 'button' }, 'Compare'));
+    make(
+      'label',
+      { class: 'field' },
+      label,
+      make('input', { name, value, 'aria-label': `Id of ${label}`, spellcheck: 'false', autocomplete: 'off' }),
+    );
+  return make(
+    'form',
+    {
+      class: 'ids',
+      onsubmit: (/** @type {SubmitEvent} */ event) => {
+        event.preventDefault();
+        const typed = new FormData(/** @type {HTMLFormElement} */ (event.target));
+        const id = (/** @type {string} */ name) => String(typed.get(name)).trim().toLowerCase().replaceAll('-', '');
+        change({ a: id('a'), b: id('b') || USUAL });
+      },
+    },
+    field('a', 'this trace', a),
+    field('b', 'another, or “usual”', b || USUAL),
+    make('button', { class: 'button' }, 'Compare'),
+  );
 }

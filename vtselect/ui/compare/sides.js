@@ -33,10 +33,19 @@ export async function traces(ids, signal) {
 export async function usualTraces({ trace, tree }, signal) {
   const root = mainRoot(trace, tree);
   const time = { start: String(trace.origin - HOUR), end: String(trace.origin) };
-  const filter = all(is(SERVICE, serviceOf(trace, root)), is('name', nameOf(trace, root)), `kind:=${trace.kind[root]}`, trace.parent[root] === ROOT && 'parent_span_id:""');
+  const filter = all(
+    is(SERVICE, serviceOf(trace, root)),
+    is('name', nameOf(trace, root)),
+    `kind:=${trace.kind[root]}`,
+    trace.parent[root] === ROOT && 'parent_span_id:""',
+  );
   const medians = await rows(`${filter} | stats quantile(0.5, duration) median`, time, { signal });
   const median = Number(medians.rows[0]?.['median']);
   if (!Number.isFinite(median)) return { found: [], partial: medians.partial };
-  const near = await rows(`${filter} | math abs(duration - ${Math.round(median)}) as off | sort by (off) limit ${MOST} | fields trace_id`, time, { signal });
+  const near = await rows(
+    `${filter} | math abs(duration - ${Math.round(median)}) as off | sort by (off) limit ${MOST} | fields trace_id`,
+    time,
+    { signal },
+  );
   return traces([...new Set(near.rows.map((row) => row['trace_id'] ?? ''))], signal);
 }

@@ -27,7 +27,10 @@ export function stepTable(steps, how) {
     const differ = byDifference(steps).filter((step) => step.a.calls !== step.b.calls || Math.abs(step.a.own - step.b.own) >= most * EQUAL);
     body.append(...differ.slice(0, MOST).map((step) => line(step, how, most)));
     const rest = all.length - Math.min(differ.length, MOST);
-    if (rest > 0) body.append(make('tr', {}, make('td', { colspan: '6', class: 'second small' }, `${counted(rest, 'more step')} with no difference to speak of`)));
+    if (rest > 0)
+      body.append(
+        make('tr', {}, make('td', { colspan: '6', class: 'second small' }, `${counted(rest, 'more step')} with no difference to speak of`)),
+      );
   }
   const bars = how.tree ? 'whole time of each step' : 'time of each step without its children';
   return table('steps', ['Step', ...numeric(how.names.a, how.names.b, 'Difference'), [bars, 'wide'], ['Calls', 'n calls']], [body]);
@@ -39,7 +42,7 @@ function unfold(body, all, most, how) {
   const open = new Set();
   const own = Math.max(1, ...all.map((step) => Math.abs(step.a.own - step.b.own)));
   for (const step of all) {
-    const alike = (step.a.calls > 0) === (step.b.calls > 0) && Math.abs(step.a.own - step.b.own) < own * OPEN;
+    const alike = step.a.calls > 0 === step.b.calls > 0 && Math.abs(step.a.own - step.b.own) < own * OPEN;
     if (alike) continue;
     for (let up = step.parent; up && !open.has(up); up = up.parent) open.add(up);
   }
@@ -48,15 +51,19 @@ function unfold(body, all, most, how) {
       for (let up = step.parent; up; up = up.parent) if (!open.has(up)) return false;
       return true;
     });
-    body.replaceChildren(...rows.map((step) => line(step, how, most, {
-      open: open.has(step),
-      toggle: () => {
-        if (!open.delete(step)) open.add(step);
-        const at = rows.indexOf(step);
-        draw();
-        body.children[at]?.querySelector('button')?.focus();
-      },
-    })));
+    body.replaceChildren(
+      ...rows.map((step) =>
+        line(step, how, most, {
+          open: open.has(step),
+          toggle: () => {
+            if (!open.delete(step)) open.add(step);
+            const at = rows.indexOf(step);
+            draw();
+            body.children[at]?.querySelector('button')?.focus();
+          },
+        }),
+      ),
+    );
   };
   draw();
 }
@@ -65,25 +72,50 @@ function unfold(body, all, most, how) {
 function line(step, how, most, fold) {
   const time = how.tree ? 'time' : 'own';
   const more = step.a[time] - step.b[time];
-  const only = step.b.calls === 0 ? `+ only in ${how.names.a.toLowerCase()}` : step.a.calls === 0 ? `− not in ${how.names.a.toLowerCase()}` : '';
+  const only =
+    step.b.calls === 0 ? `+ only in ${how.names.a.toLowerCase()}` : step.a.calls === 0 ? `− not in ${how.names.a.toLowerCase()}` : '';
   const part = (Math.abs(more) / most) * 50;
-  return make('tr', { class: `s${how.colours.get(step.service) ?? 0}` },
-    make('td', { class: 'step-name', style: fold ? { 'padding-left': `${16 + Math.min(step.depth, 16) * 14}px` } : {} },
+  return make(
+    'tr',
+    { class: `s${how.colours.get(step.service) ?? 0}` },
+    make(
+      'td',
+      { class: 'step-name', style: fold ? { 'padding-left': `${16 + Math.min(step.depth, 16) * 14}px` } : {} },
       fold && folder(step, fold),
-      make('span', { class: 'mark' }), make('span', { class: 'second' }, step.service), ' ', step.name, only && [' ', make('span', { class: 'step-only' }, only)]),
+      make('span', { class: 'mark' }),
+      make('span', { class: 'second' }, step.service),
+      ' ',
+      step.name,
+      only && [' ', make('span', { class: 'step-only' }, only)],
+    ),
     make('td', { class: 'n' }, example(step.a, time)),
     make('td', { class: 'n' }, example(step.b, time)),
-    make('td', { class: `n${more > 0 && part > 5 ? ' warning' : ''}` }, more === 0 ? '–' : `${more > 0 ? '+' : '−'} ${duration(Math.abs(more))}`),
-    make('td', { class: 'wide' }, make('i', { class: more > 0 ? 'slower' : 'faster', style: { [more > 0 ? 'left' : 'right']: '50%', width: `${part}%` } })),
+    make(
+      'td',
+      { class: `n${more > 0 && part > 5 ? ' warning' : ''}` },
+      more === 0 ? '–' : `${more > 0 ? '+' : '−'} ${duration(Math.abs(more))}`,
+    ),
+    make(
+      'td',
+      { class: 'wide' },
+      make('i', { class: more > 0 ? 'slower' : 'faster', style: { [more > 0 ? 'left' : 'right']: '50%', width: `${part}%` } }),
+    ),
     step.a.calls === step.b.calls
       ? make('td', { class: 'n calls second' }, count(step.a.calls))
-      : make('td', { class: 'n calls' }, `${count(step.a.calls)} / ${count(step.b.calls)}`));
+      : make('td', { class: 'n calls' }, `${count(step.a.calls)} / ${count(step.b.calls)}`),
+  );
 }
 
 /** @param {Step} step @param {{ open: boolean, toggle: () => void }} fold */
 function folder(step, { open, toggle }) {
   const has = step.children.length > 0;
-  const what = { type: 'button', class: 'step-fold', 'aria-expanded': has ? String(open) : null, 'aria-label': `Steps below ${step.name}`, disabled: !has };
+  const what = {
+    type: 'button',
+    class: 'step-fold',
+    'aria-expanded': has ? String(open) : null,
+    'aria-label': `Steps below ${step.name}`,
+    disabled: !has,
+  };
   return make('button', { ...what, onclick: toggle }, has && icon(open ? 'down' : 'right'));
 }
 

@@ -35,7 +35,13 @@ export async function counts(asked, signal) {
   const found = await rows(query(asked, ', min(duration) if (duration:>0) least, max(duration) most'), times(asked.range), { signal });
   const [least, most] = [found.rows.map((row) => Number(row.least) || Infinity), found.rows.map((row) => Number(row.most))];
   const none = () => new Map();
-  return { ...read(asked, found, none), ...axis(least.reduce((a, b) => Math.min(a, b), Infinity), most.reduce((a, b) => Math.max(a, b), 0)) };
+  return {
+    ...read(asked, found, none),
+    ...axis(
+      least.reduce((a, b) => Math.min(a, b), Infinity),
+      most.reduce((a, b) => Math.max(a, b), 0),
+    ),
+  };
 }
 
 /**

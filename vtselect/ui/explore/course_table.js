@@ -33,7 +33,11 @@ export function showTable(asked, course) {
       make('span', { class: 'push' }),
       button('Close', () => dialog.close()),
     ),
-    table(null, titles.map((title, at) => (at ? [title, 'n'] : title)), rows),
+    table(
+      null,
+      titles.map((title, at) => (at ? [title, 'n'] : title)),
+      rows,
+    ),
   );
   document.body.append(dialog);
   dialog.showModal();

@@ -67,7 +67,8 @@ function madeIt(field, select) {
 }
 
 /** Failing sets these: they say how it failed, and seldom why. */
-const EFFECTS = /^(status_message|span_attr:(error\.type|error|http\.response\.status_code|http\.status_code|rpc\.grpc\.status_code)|event:.*)$/;
+const EFFECTS =
+  /^(status_message|span_attr:(error\.type|error|http\.response\.status_code|http\.status_code|rpc\.grpc\.status_code)|event:.*)$/;
 
 /** @param {Field} field @param {Selection} select */
 const isEffect = (field, select) => select.kind === 'failed' && EFFECTS.test(field.name);
@@ -81,7 +82,10 @@ function draw(body, asked, found, signal) {
   const fields = found.fields.filter((field) => !HIDDEN.test(field.name));
   const made = fields.filter((field) => madeIt(field.name, found.select));
   const differing = fields.filter((field) => !field.spread && !made.includes(field) && (field.top[0]?.difference ?? 0) > 0);
-  const telling = [...differing.filter((field) => !isEffect(field, found.select)), ...differing.filter((field) => isEffect(field, found.select))];
+  const telling = [
+    ...differing.filter((field) => !isEffect(field, found.select)),
+    ...differing.filter((field) => isEffect(field, found.select)),
+  ];
   const spread = fields.filter((field) => field.spread && !made.includes(field));
   const what = `${KINDS[asked.of].one}s`;
   const head = make(
@@ -99,9 +103,13 @@ function draw(body, asked, found, signal) {
     kindSwitch(found),
     copyQuery(async () => ({ query: all(asked.filter, await selected(asked, found.select)), asked })),
   );
-  if (found.selected === 0)
-    return fill(body, head, noneSelected(found));
-  if (telling.length === 0) return fill(body, head, notice('No value is more frequent in the selection', way('Its traces', { tab: 'traces', select: writeSelection(found.select) })));
+  if (found.selected === 0) return fill(body, head, noneSelected(found));
+  if (telling.length === 0)
+    return fill(
+      body,
+      head,
+      notice('No value is more frequent in the selection', way('Its traces', { tab: 'traces', select: writeSelection(found.select) })),
+    );
   announce(`${label(telling[0]?.name ?? '')} ${telling[0]?.top[0]?.value} differs most`);
   return fill(
     body,
@@ -109,7 +117,18 @@ function draw(body, asked, found, signal) {
     make(
       'div',
       { class: 'scroll' },
-      table('differs', [['Field', 'field-cell'], ['Value', 'value-cell'], ['selected', 'n share-cell act'], ['rest', 'n share-cell'], ['', 'pair'], ['', 'acts']], telling.slice(0, SHOWN).map((field) => group(field, found))),
+      table(
+        'differs',
+        [
+          ['Field', 'field-cell'],
+          ['Value', 'value-cell'],
+          ['selected', 'n share-cell act'],
+          ['rest', 'n share-cell'],
+          ['', 'pair'],
+          ['', 'acts'],
+        ],
+        telling.slice(0, SHOWN).flatMap((field) => group(field, found) ?? []),
+      ),
     ),
     make(
       'p',
@@ -121,7 +140,12 @@ function draw(body, asked, found, signal) {
 }
 
 /** Where else one can go. @param {string} text @param {Record<string, string | null>} to */
-const way = (text, to) => make('p', { class: 'row' }, button(text, () => change(to)));
+const way = (text, to) =>
+  make(
+    'p',
+    { class: 'row' },
+    button(text, () => change(to)),
+  );
 
 /** @param {Found} found */
 function noneSelected({ select, perKind }) {

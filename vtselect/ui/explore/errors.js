@@ -111,7 +111,11 @@ function draw(body, asked, { kinds, isEmpty }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      table('errors', [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First', 'Last', ''], kinds.slice(0, SHOWN).map((kind) => row(kind, asked, step))),
+      table(
+        'errors',
+        [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First', 'Last', ''],
+        kinds.slice(0, SHOWN).map((kind) => row(kind, asked, step)),
+      ),
     ),
   );
 }

@@ -99,7 +99,11 @@ function drawGroups(body, asked, { groups, courses }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      table('groups', [...fields.map(label), ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'), ['Over time', 'course-cell'], ''], groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? []))),
+      table(
+        'groups',
+        [...fields.map(label), ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'), ['Over time', 'course-cell'], ''],
+        groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? [])),
+      ),
     ),
   );
 }
@@ -144,7 +148,11 @@ function drawRows(body, asked, found, signal) {
   const head = make(
     'div',
     { class: 'tab-line' },
-    make('span', { class: 'second' }, `${counted(found.length, 'row')} of the query${found.length === 1000 ? ', which may have more' : ''}`),
+    make(
+      'span',
+      { class: 'second' },
+      `${counted(found.length, 'row')} of the query${found.length === 1000 ? ', which may have more' : ''}`,
+    ),
     button('Copy as JSON', () => void copy(json, 'the rows'), 'quiet act'),
     make('span', { class: 'push' }),
     copyQuery(async () => ({ query: `${asked.filter} | ${asked.pipes}`, asked })),
@@ -155,13 +163,17 @@ function drawRows(body, asked, found, signal) {
     make(
       'div',
       { class: 'scroll' },
-      table(null, columns.map(label), found.map((row) =>
-            make(
-              'tr',
-              {},
-              columns.map((name) => make('td', { class: 'cut column', title: row[name] ?? '' }, row[name] ?? '')),
-            ),
-          )),
+      table(
+        null,
+        columns.map(label),
+        found.map((row) =>
+          make(
+            'tr',
+            {},
+            columns.map((name) => make('td', { class: 'cut column', title: row[name] ?? '' }, row[name] ?? '')),
+          ),
+        ),
+      ),
     ),
   );
 }

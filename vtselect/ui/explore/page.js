@@ -146,7 +146,11 @@ async function checked(asked, signal, refused) {
       const { said, meant } = proposalIn(own.message);
       fill(refused, said);
       // The error may be that of the page's longer query, which is not what the user has to ask for.
-      if (meant && own !== error) refused.append('\n', button(`Ask for ${meant}`, () => change({ q: meant })));
+      if (meant && own !== error)
+        refused.append(
+          '\n',
+          button(`Ask for ${meant}`, () => change({ q: meant })),
+        );
       else void withField(asked, signal, refused);
     }
     throw error;

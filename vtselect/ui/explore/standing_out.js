@@ -65,7 +65,11 @@ export function drawStandingOut(body, found) {
   let nothing = 'No operation fails more or takes longer than before.';
   if (!found) nothing = 'Comparing …';
   else if (found.compared === 0) nothing = `Nothing to compare: no operation had ${LEAST_REQUESTS} requests both now and before.`;
-  showAnswers(element, { title: 'Standing out', against: 'against the time before', nothing: [nothing] }, (found?.changed ?? []).map(entry));
+  showAnswers(
+    element,
+    { title: 'Standing out', against: 'against the time before', nothing: [nothing] },
+    (found?.changed ?? []).map(entry),
+  );
   fill(body, element);
 }
 

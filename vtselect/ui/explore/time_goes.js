@@ -87,7 +87,19 @@ export function addUp(outline) {
 function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
   if (traces === 0) {
     const large = `${counted(left, 'trace')} with more than ${count(MOST_SPANS)} spans: open one to see where its time goes`;
-    fill(body, left ? notice(large, make('p', { class: 'row' }, button('Traces', () => change({ tab: 'traces' })))) : nothing(asked, signal));
+    fill(
+      body,
+      left
+        ? notice(
+            large,
+            make(
+              'p',
+              { class: 'row' },
+              button('Traces', () => change({ tab: 'traces' })),
+            ),
+          )
+        : nothing(asked, signal),
+    );
     return;
   }
   const total = spent.reduce((sum, one) => sum + one.time, 0);
@@ -104,38 +116,40 @@ function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
     make(
       'div',
       { class: 'scroll' },
-      table('spent', ['Operation', ['Share of time', 'n'], ['', 'bar-cell wide'], ['Per trace', 'n'], ['Calls per trace', 'n'], ['In traces', 'n']], spent
-            .slice(0, 50)
-            .map((one) =>
+      table(
+        'spent',
+        ['Operation', ['Share of time', 'n'], ['', 'bar-cell wide'], ['Per trace', 'n'], ['Calls per trace', 'n'], ['In traces', 'n']],
+        spent.slice(0, 50).map((one) =>
+          make(
+            'tr',
+            {},
+            make(
+              'td',
+              { class: 'what cut' },
               make(
-                'tr',
-                {},
-                make(
-                  'td',
-                  { class: 'what cut' },
-                  make(
-                    'a',
-                    {
-                      class: 'whole',
-                      href: link('', { q: `${is(SERVICE, one.service)} ${is('name', one.name)}`, of: 'spans', sort: 'slowest' }),
-                    },
-                    make('span', { class: `mark s${place(one.service)}` }),
-                    make('span', { class: 'second' }, one.service),
-                    ' ',
-                    make('b', {}, one.name),
-                  ),
-                ),
-                make('td', { class: 'n' }, make('b', {}, share(one.time / total))),
-                make(
-                  'td',
-                  { class: 'bar-cell wide' },
-                  make('i', { class: 'length', style: { width: `${(one.time / (spent[0]?.time ?? 1)) * 100}%` } }),
-                ),
-                make('td', { class: 'n' }, duration(one.time / traces)),
-                make('td', { class: 'n' }, digits(one.calls / traces)),
-                make('td', { class: 'n second' }, share(one.traces / traces)),
+                'a',
+                {
+                  class: 'whole',
+                  href: link('', { q: `${is(SERVICE, one.service)} ${is('name', one.name)}`, of: 'spans', sort: 'slowest' }),
+                },
+                make('span', { class: `mark s${place(one.service)}` }),
+                make('span', { class: 'second' }, one.service),
+                ' ',
+                make('b', {}, one.name),
               ),
-            )),
+            ),
+            make('td', { class: 'n' }, make('b', {}, share(one.time / total))),
+            make(
+              'td',
+              { class: 'bar-cell wide' },
+              make('i', { class: 'length', style: { width: `${(one.time / (spent[0]?.time ?? 1)) * 100}%` } }),
+            ),
+            make('td', { class: 'n' }, duration(one.time / traces)),
+            make('td', { class: 'n' }, digits(one.calls / traces)),
+            make('td', { class: 'n second' }, share(one.traces / traces)),
+          ),
+        ),
+      ),
     ),
   );
 }

@@ -163,23 +163,34 @@ class List {
       () => ({ query: this.asked.filter, range: this.asked.range }),
       (field) => change({ columns: listed([...new Set([...columns, field])]) }),
     );
-    return titles([make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')), sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'), ['Trace', 'what'], sorted('slowest', 'Took', 'n took'), ['', 'bar-cell'], ['Spans', 'n spans'], make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')), ['Services', 'services'], ...columns.map((field) =>
+    return titles([
+      make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')),
+      sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'),
+      ['Trace', 'what'],
+      sorted('slowest', 'Took', 'n took'),
+      ['', 'bar-cell'],
+      ['Spans', 'n spans'],
+      make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')),
+      ['Services', 'services'],
+      ...columns.map((field) =>
+        make(
+          'th',
+          { class: 'column' },
+          label(field),
+          ' ',
           make(
-            'th',
-            { class: 'column' },
-            label(field),
-            ' ',
-            make(
-              'button',
-              {
-                type: 'button',
-                'aria-label': `Remove the column ${label(field)}`,
-                onclick: () => change({ columns: listed(columns.filter((one) => one !== field)) }),
-              },
-              icon('close'),
-            ),
+            'button',
+            {
+              type: 'button',
+              'aria-label': `Remove the column ${label(field)}`,
+              onclick: () => change({ columns: listed(columns.filter((one) => one !== field)) }),
+            },
+            icon('close'),
           ),
-        ), [add, 'add']]);
+        ),
+      ),
+      make('th', { class: 'add' }, add),
+    ]);
   }
 
   /** @param {Listed} one */

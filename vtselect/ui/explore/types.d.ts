@@ -10,7 +10,15 @@ export interface ListedTrace {
   failed: number;
   orphans: number;
   services: { name: string; spans: number; failed: number }[];
-  match: { span_id: string; service: string; name: string; start: string; duration: number; spans: number; columns: Record<string, string> } | null;
+  match: {
+    span_id: string;
+    service: string;
+    name: string;
+    start: string;
+    duration: number;
+    spans: number;
+    columns: Record<string, string>;
+  } | null;
 }
 
 /** `/select/logsql/differences`. */

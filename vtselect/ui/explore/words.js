@@ -33,7 +33,16 @@ export async function wordWithField(asked, signal) {
   const found = await Promise.all(ways.map((way) => number(all(join(way), ofKind))));
   const lines = found.flatMap((spans, way) => {
     const [field = '', to = parts] = [fields[way], ways[way]];
-    return spans > 0 ? [make('p', { class: 'row' }, button(`${label(field)} has ${word}`, () => setFilter(to)), `in ${counted(spans, one)}`)] : [];
+    return spans > 0
+      ? [
+          make(
+            'p',
+            { class: 'row' },
+            button(`${label(field)} has ${word}`, () => setFilter(to)),
+            `in ${counted(spans, one)}`,
+          ),
+        ]
+      : [];
   });
   return lines.length ? [make('p', {}, 'A word needs the field that it is in:'), ...lines] : [];
 }

@@ -205,7 +205,13 @@ export class FilterField {
           group: 'Fields, and spans that have them',
         }),
     );
-    const options = [...failed, ...some(SERVICE, services, text ? 5 : 4), ...some('name', names, 5), ...some('status_message', messages, 3), ...rest];
+    const options = [
+      ...failed,
+      ...some(SERVICE, services, text ? 5 : 4),
+      ...some('name', names, 5),
+      ...some('status_message', messages, 3),
+      ...rest,
+    ];
     return { options, sure: true, hint: options.length ? '' : `Enter finds spans whose name has "${text}"` };
   }
 }

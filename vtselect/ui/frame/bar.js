@@ -38,17 +38,7 @@ export function bar(signal) {
   bindFrameKeys(signal);
   const tenant = make('span', {});
   about().then(async (known) => fill(tenant, (await import('./tenant.js')).tenantButton(known)));
-  return make(
-    'header',
-    { class: 'line bar' },
-    home,
-    nav,
-    gotoButton(),
-    make('span', { class: 'push' }),
-    range,
-    tenant,
-    menuButton(signal),
-  );
+  return make('header', { class: 'line bar' }, home, nav, gotoButton(), make('span', { class: 'push' }), range, tenant, menuButton(signal));
 }
 
 function gotoButton() {

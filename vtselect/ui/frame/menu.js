@@ -60,7 +60,11 @@ function panel(close) {
     ]),
     title('Page'),
     choice('List of keys', closing(showKeys), { hint: '?' }),
-    choice('Copy link', closing(() => void copyLink()), { hint: 'y' }),
+    choice(
+      'Copy link',
+      closing(() => void copyLink()),
+      { hint: 'y' },
+    ),
     known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Status of the store'),
     known?.user && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user }),
     known?.version && title(`vt ${known.version}`),

@@ -83,13 +83,31 @@ class LiveList {
       const query = join(filter().parts) || '*';
       return { query, asked: { filter: query, typed: query, range: range() } };
     };
-    this.head = make('div', { class: 'line live-head' }, this.facts, make('span', { class: 'push' }), copyQuery(taken), this.button, this.trouble);
+    this.head = make(
+      'div',
+      { class: 'line live-head' },
+      this.facts,
+      make('span', { class: 'push' }),
+      copyQuery(taken),
+      this.button,
+      this.trouble,
+    );
     this.body = make('tbody', {});
     this.columns = several(get('columns'));
     this.table = make(
       'div',
       { class: 'scroll' },
-      table('live', [['Start', 'start'], ['Span', 'what'], ['Took', 'n took'], ['Kind or failure', 'message'], ...this.columns.map((field) => [label(field), 'column'])], [this.body]),
+      table(
+        'live',
+        [
+          ['Start', 'start'],
+          ['Span', 'what'],
+          ['Took', 'n took'],
+          ['Kind or failure', 'message'],
+          ...this.columns.map((field) => [label(field), 'column']),
+        ],
+        [this.body],
+      ),
     );
     this.table.addEventListener('pointerover', () => {
       this.#isPointed = true;

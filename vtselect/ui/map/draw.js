@@ -55,7 +55,12 @@ export function drawMap(layout, { width, seconds, centre }) {
   });
   const numbers = layout.lines.map((line) => {
     const before = line.to.level <= 0 && centre !== '';
-    return numbersOf(line, before ? left(line.from) + box + 4 : left(line.to) - NUMBERS, (before ? line.fromY : line.toY) - thick(line) / 2, seconds);
+    return numbersOf(
+      line,
+      before ? left(line.from) + box + 4 : left(line.to) - NUMBERS,
+      (before ? line.fromY : line.toY) - thick(line) / 2,
+      seconds,
+    );
   });
   const drawing = make(
     'div',
@@ -99,7 +104,11 @@ function numbersOf({ call, from, to }, x, y, seconds) {
     make(state === 'bad' ? 'b' : 'span', { class: state === 'bad' ? 'failed' : 'second' }, share(part), unseen(' failed, 95 % under ')),
     make(isSlow(call) ? 'b' : 'span', { class: isSlow(call) ? 'warning' : '' }, duration(call.p95)),
   ];
-  const props = { class: 'numbers', style: { left: `${x}px`, top: `${y}px` }, title: `${isolated(call.caller)} → ${isolated(call.callee)}` };
+  const props = {
+    class: 'numbers',
+    style: { left: `${x}px`, top: `${y}px` },
+    title: `${isolated(call.caller)} → ${isolated(call.callee)}`,
+  };
   if (isJoined) return make('span', props, cells);
   return make('a', { ...props, href: callsLink(call) }, cells);
 }

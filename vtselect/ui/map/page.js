@@ -141,8 +141,7 @@ function drawCalls(body, calls, instead) {
         ),
       ),
     );
-  if (asTable())
-    return fill(body, make('div', { class: 'tab-line second' }, counted(calls.length, 'pair')), callTable(calls));
+  if (asTable()) return fill(body, make('div', { class: 'tab-line second' }, counted(calls.length, 'pair')), callTable(calls));
   const shown = centre ? calls : busiest(calls);
   const places = layout(graph(shown, centre, { callers: steps('callers'), callees: steps('callees') }), window.innerHeight - 190);
   const width = body.clientWidth - 32;
@@ -158,7 +157,8 @@ function drawCalls(body, calls, instead) {
       make('b', { class: 'warning' }, 'Slow'),
       ': more than a fifth slower than in the same time before. A click on numbers opens these calls in Explore.',
       shown.length < calls.length && ` The ${BUSIEST} busiest services are shown.`,
-      places.back.length > 0 && ` Not drawn, as they go back: ${places.back.map((call) => `${isolated(call.caller)} → ${isolated(call.callee)}`).join(', ')}.`,
+      places.back.length > 0 &&
+        ` Not drawn, as they go back: ${places.back.map((call) => `${isolated(call.caller)} → ${isolated(call.callee)}`).join(', ')}.`,
     ),
   );
 }

@@ -17,20 +17,24 @@ export function callTable(calls) {
   return make(
     'div',
     { class: 'scroll' },
-    table('calls', TITLES.map((title, at) => (at > 1 ? [title, 'n'] : title)), calls
-          .toSorted((a, b) => b.calls - a.calls)
-          .map((call) =>
-            make(
-              'tr',
-              {},
-              make('td', {}, make('a', { class: 'whole', href: callsLink(call) }, service(call.caller))),
-              make('td', {}, service(call.callee)),
-              make('td', { class: 'n' }, count(call.calls)),
-              make('td', { class: 'n' }, rate(call.calls / long)),
-              make('td', { class: `n ${stateOf(call) === 'bad' ? 'failed' : ''}` }, share(call.failed / call.calls)),
-              make('td', { class: 'n' }, duration(call.p50)),
-              make('td', { class: `n ${isSlow(call) ? 'warning' : ''}` }, duration(call.p95)),
-            ),
-          )),
+    table(
+      'calls',
+      TITLES.map((title, at) => (at > 1 ? [title, 'n'] : title)),
+      calls
+        .toSorted((a, b) => b.calls - a.calls)
+        .map((call) =>
+          make(
+            'tr',
+            {},
+            make('td', {}, make('a', { class: 'whole', href: callsLink(call) }, service(call.caller))),
+            make('td', {}, service(call.callee)),
+            make('td', { class: 'n' }, count(call.calls)),
+            make('td', { class: 'n' }, rate(call.calls / long)),
+            make('td', { class: `n ${stateOf(call) === 'bad' ? 'failed' : ''}` }, share(call.failed / call.calls)),
+            make('td', { class: 'n' }, duration(call.p50)),
+            make('td', { class: `n ${isSlow(call) ? 'warning' : ''}` }, duration(call.p95)),
+          ),
+        ),
+    ),
   );
 }

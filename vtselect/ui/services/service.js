@@ -104,25 +104,29 @@ function errors(part, only) {
         make(
           'div',
           { class: 'scroll' },
-          table('errors', [['Failed', 'n first'], 'Operation', 'Message', 'Last'], found.map((row) => {
-                const example = JSON.parse(row.example ?? '{}');
-                return make(
-                  'tr',
-                  {},
-                  make('td', { class: 'n first' }, make('b', {}, count(row.hits ?? 0))),
+          table(
+            'errors',
+            [['Failed', 'n first'], 'Operation', 'Message', 'Last'],
+            found.map((row) => {
+              const example = JSON.parse(row.example ?? '{}');
+              return make(
+                'tr',
+                {},
+                make('td', { class: 'n first' }, make('b', {}, count(row.hits ?? 0))),
+                make(
+                  'td',
+                  { class: 'what cut' },
                   make(
-                    'td',
-                    { class: 'what cut' },
-                    make(
-                      'a',
-                      { class: 'whole', href: link(`trace/${example.trace_id}`, { span: example.span_id, from: null }) },
-                      make('b', {}, row.name),
-                    ),
+                    'a',
+                    { class: 'whole', href: link(`trace/${example.trace_id}`, { span: example.span_id, from: null }) },
+                    make('b', {}, row.name),
                   ),
-                  make('td', { class: 'message cut' }, row.status_message || 'no message'),
-                  make('td', { class: 'second' }, when(moment(row.last ?? '') ?? 0n)),
-                );
-              })),
+                ),
+                make('td', { class: 'message cut' }, row.status_message || 'no message'),
+                make('td', { class: 'second' }, when(moment(row.last ?? '') ?? 0n)),
+              );
+            }),
+          ),
         ),
       );
     },

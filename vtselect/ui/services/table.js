@@ -43,15 +43,19 @@ export function measuredTable(title, measured, name, sorted = false) {
   return make(
     'div',
     { class: 'scroll' },
-    table('measured', [head('name', title, 'what'), ...COLUMNS.map(([id, text]) => head(id, text, 'n')), ['Over time', 'course-cell']], list.map((one) =>
-          make(
-            'tr',
-            {},
-            make('td', { class: 'what cut' }, name(one)),
-            COLUMNS.map(([id, , write]) => cell(one, id, write)),
-            make('td', { class: 'course-cell' }, course(one.steps, `${count(one.total)} requests over time`)),
-          ),
-        )),
+    table(
+      'measured',
+      [head('name', title, 'what'), ...COLUMNS.map(([id, text]) => head(id, text, 'n')), ['Over time', 'course-cell']],
+      list.map((one) =>
+        make(
+          'tr',
+          {},
+          make('td', { class: 'what cut' }, name(one)),
+          COLUMNS.map(([id, , write]) => cell(one, id, write)),
+          make('td', { class: 'course-cell' }, course(one.steps, `${count(one.total)} requests over time`)),
+        ),
+      ),
+    ),
   );
 }
 

@@ -30,7 +30,11 @@ export function get(name) {
 export const listed = (names) => names.map((name) => name.replace(/[%,]/g, (sign) => encodeURIComponent(sign))).join(',');
 
 /** The names that `listed` put together. @param {string} text */
-export const several = (text) => text.split(',').filter(Boolean).map((name) => name.replace(/%2C|%25/g, (sign) => decodeURIComponent(sign)));
+export const several = (text) =>
+  text
+    .split(',')
+    .filter(Boolean)
+    .map((name) => name.replace(/%2C|%25/g, (sign) => decodeURIComponent(sign)));
 
 /**
  * Changes parameters of this page.

@@ -66,7 +66,8 @@ export async function ask(path, params = {}, how = {}) {
   /** @type {Response} */
   let answer;
   try {
-    if (how.post || how.body !== undefined || isLong(path, form)) answer = await fetch(url, { ...asked, method: 'POST', body: how.body ?? form });
+    if (how.post || how.body !== undefined || isLong(path, form))
+      answer = await fetch(url, { ...asked, method: 'POST', body: how.body ?? form });
     else answer = await fetch(form.size ? `${url}?${form}` : url, asked);
   } catch (error) {
     if (how.signal?.aborted) throw error;

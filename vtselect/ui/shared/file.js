@@ -41,7 +41,8 @@ function documents(text) {
 }
 
 /** Requests in OTLP as one: a trace comes in several. @param {any[]} requests */
-const together = (requests) => JSON.stringify({ resourceSpans: requests.flatMap((one) => one?.resourceSpans ?? one?.resource_spans ?? []) });
+const together = (requests) =>
+  JSON.stringify({ resourceSpans: requests.flatMap((one) => one?.resourceSpans ?? one?.resource_spans ?? []) });
 
 /** @param {string} text @returns {Promise<{ data: any[] }>} */
 async function transform(text) {

@@ -45,7 +45,9 @@ function draw(body, status) {
       { class: 'figures' },
       figure(
         'Coming in',
-        status.spans_per_second === null ? small('not known while nodes fetch spans') : [rate(status.spans_per_second), small(' spans per second')],
+        status.spans_per_second === null
+          ? small('not known while nodes fetch spans')
+          : [rate(status.spans_per_second), small(' spans per second')],
         status.spans_taken === null ? '' : `${count(status.spans_taken)} since the start`,
       ),
       figure(
@@ -100,7 +102,11 @@ function warnings({ warnings }) {
       make(
         'li',
         {},
-        make('b', { class: 'warning' }, text.replace(/^[a-z]+ /, (word) => word.charAt(0).toUpperCase() + word.slice(1))),
+        make(
+          'b',
+          { class: 'warning' },
+          text.replace(/^[a-z]+ /, (word) => word.charAt(0).toUpperCase() + word.slice(1)),
+        ),
         make('span', { class: 'second' }, ` What to do: ${runbook} in docs/runbooks.md`),
       ),
     ),
@@ -122,7 +128,11 @@ function nodes(list) {
     'Full in',
     ...(single ? [] : ['Release']),
   ];
-  return table('nodes', titles.map((title, at) => [title, [2, 3, 4, 5, 7, 8].includes(at) ? 'n' : at === 6 ? 'bar-cell' : '']), list.map((node) => row(node, single)));
+  return table(
+    'nodes',
+    titles.map((title, at) => [title, [2, 3, 4, 5, 7, 8].includes(at) ? 'n' : at === 6 ? 'bar-cell' : '']),
+    list.map((node) => row(node, single)),
+  );
 }
 
 /** @param {StoreNode} node @param {boolean} single */

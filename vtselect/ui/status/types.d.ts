@@ -28,6 +28,14 @@ export interface StoreNode {
   is_live: boolean;
   is_in_sync: boolean;
   state: 'active' | 'draining' | 'away';
-  store: { disk_bytes: number; free_bytes: number; data_bytes: number; spans: number; days: number; damaged: number; is_read_only: boolean } | null;
+  store: {
+    disk_bytes: number;
+    free_bytes: number;
+    data_bytes: number;
+    spans: number;
+    days: number;
+    damaged: number;
+    is_read_only: boolean;
+  } | null;
   days_until_full: number | null;
 }

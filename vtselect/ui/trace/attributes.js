@@ -23,34 +23,58 @@ const WIDE = 50;
 /** @param {string} title @param {Attribute[]} attributes @param {string} level The start of their names in LogsQL @param {Where} where */
 export function attributeList(title, attributes, level, where) {
   if (attributes.length === 0) return null;
-  return make('section', { class: 'attributes' }, title && make('h3', {}, title), attributes.map((attribute) => entry(attribute, level, where)));
+  return make(
+    'section',
+    { class: 'attributes' },
+    title && make('h3', {}, title),
+    attributes.map((attribute) => entry(attribute, level, where)),
+  );
 }
 
 /** @param {Attribute} attribute @param {string} level @param {Where} where */
 function entry({ key, value, type }, level, where) {
   const long = value.length > LONG || value.includes('\n');
   const actions = make('p', { class: 'acts', hidden: true });
-  const text = make(long ? 'code' : 'span', { class: long ? 'attribute-value long' : 'attribute-value', title: type === 'text' ? null : type }, value === '' ? '–' : value);
+  const text = make(
+    long ? 'code' : 'span',
+    { class: long ? 'attribute-value long' : 'attribute-value', title: type === 'text' ? null : type },
+    value === '' ? '–' : value,
+  );
   const toggle = () => {
     actions.hidden = !actions.hidden;
     pair.setAttribute('aria-expanded', String(!actions.hidden));
     if (!actions.hidden && !actions.hasChildNodes()) fill(actions, actionsOf(key, value, type, level, where));
   };
-  const pair = make('div', {
-    class: `attribute-pair${long ? ' tall' : ''}`, role: 'button', tabindex: '0', 'aria-expanded': 'false',
-    // Who selects text with the mouse does not want to open anything.
-    onclick: () => getSelection()?.isCollapsed && toggle(),
-    onkeydown: (/** @type {KeyboardEvent} */ event) => {
-      if (event.key !== 'Enter' && event.key !== ' ') return;
-      event.preventDefault();
-      toggle();
+  const pair = make(
+    'div',
+    {
+      class: `attribute-pair${long ? ' tall' : ''}`,
+      role: 'button',
+      tabindex: '0',
+      'aria-expanded': 'false',
+      // Who selects text with the mouse does not want to open anything.
+      onclick: () => getSelection()?.isCollapsed && toggle(),
+      onkeydown: (/** @type {KeyboardEvent} */ event) => {
+        if (event.key !== 'Enter' && event.key !== ' ') return;
+        event.preventDefault();
+        toggle();
+      },
     },
-  }, make('span', { class: 'key cut', title: key }, key), ' ', text);
+    make('span', { class: 'key cut', title: key }, key),
+    ' ',
+    text,
+  );
   const isCut = value.split('\n').length > LINES || value.length > LINES * WIDE;
-  const more = isCut && button('All of it', () => {
-    text.classList.add('whole');
-    if (more) more.remove();
-  }, 'act small');
+  const more =
+    isCut &&
+    button(
+      'All of it',
+      () => {
+        text.classList.add('whole');
+        if (more) more.remove();
+      },
+      'act small',
+    );
   return make('div', { class: 'attribute' }, pair, more, actions);
 }
 
@@ -65,18 +89,28 @@ function actionsOf(key, value, type, level, where) {
   if (!where.ask || type === 'map' || type === 'empty' || value === '') return [copyIt];
   const filter = is(field, value);
   const explore = (/** @type {string} */ q) => link('', { q, ...around(where.trace) });
-  const who = button('Who else?', async () => {
-    who.disabled = true;
-    try {
-      const [from, to] = [where.trace.origin - HOUR, where.trace.origin + BigInt(Math.round(lengthOf(where.trace))) + 1n];
-      const found = await rows(`${filter} | stats count() spans, count_uniq(trace_id) traces`, { start: String(from), end: String(to) });
-      const { spans = '0', traces = '0' } = found.rows[0] ?? {};
-      who.replaceWith(make('a', { class: 'act', href: explore(filter) }, `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')} in the hour before`));
-    } catch (error) {
-      who.disabled = false;
-      who.textContent = error instanceof Error ? error.message : String(error);
-    }
-  }, 'act');
+  const who = button(
+    'Who else?',
+    async () => {
+      who.disabled = true;
+      try {
+        const [from, to] = [where.trace.origin - HOUR, where.trace.origin + BigInt(Math.round(lengthOf(where.trace))) + 1n];
+        const found = await rows(`${filter} | stats count() spans, count_uniq(trace_id) traces`, { start: String(from), end: String(to) });
+        const { spans = '0', traces = '0' } = found.rows[0] ?? {};
+        who.replaceWith(
+          make(
+            'a',
+            { class: 'act', href: explore(filter) },
+            `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')} in the hour before`,
+          ),
+        );
+      } catch (error) {
+        who.disabled = false;
+        who.textContent = error instanceof Error ? error.message : String(error);
+      }
+    },
+    'act',
+  );
   return [
     copyIt,
     make('a', { class: 'act', href: explore(filter) }, 'Keep only'),

@@ -17,7 +17,8 @@ export const pixel = (scale, at) => ((at - scale.from) / (scale.to - scale.from)
  */
 export function boxes(scale, parts, top, height, least = LEAST) {
   let path = '';
-  for (const [left, right] of runs(scale, parts, least)) path += `M${round(left)} ${top}h${round(right - left)}v${height}h${round(left - right)}z`;
+  for (const [left, right] of runs(scale, parts, least))
+    path += `M${round(left)} ${top}h${round(right - left)}v${height}h${round(left - right)}z`;
   return path;
 }
 

@@ -22,7 +22,8 @@ export function completeness(view, how) {
   let partial = how.partial;
   let waiting = 0;
 
-  const young = () => !how.fromFile && fromMs(Date.now()) - view.model.trace.origin - BigInt(Math.round(lengthOf(view.model.trace))) < YOUNG;
+  const young = () =>
+    !how.fromFile && fromMs(Date.now()) - view.model.trace.origin - BigInt(Math.round(lengthOf(view.model.trace))) < YOUNG;
   const again = async () => {
     partial = (await how.read())?.partial ?? partial;
     draw();
@@ -45,8 +46,22 @@ export function completeness(view, how) {
     }
     if (lost > 0 && !arriving) {
       const some = lost === 1 ? '1 span names' : `${count(lost)} spans name`;
-      lines.push(make('p', { class: 'note' }, `${some} a parent that is not stored: not sampled, not sent, or lost. Waiting will not help. `,
-        button('Show', () => view.next(tree.order.filter((span) => trace.parent[span] === LOST), 1), 'act')));
+      lines.push(
+        make(
+          'p',
+          { class: 'note' },
+          `${some} a parent that is not stored: not sampled, not sent, or lost. Waiting will not help. `,
+          button(
+            'Show',
+            () =>
+              view.next(
+                tree.order.filter((span) => trace.parent[span] === LOST),
+                1,
+              ),
+            'act',
+          ),
+        ),
+      );
     }
     fill(element, lines);
   };

@@ -33,7 +33,11 @@ export function details(view, how) {
   const facts = make('div', { class: 'span-facts' });
   const rest = make('div', { class: 'rest' });
   const part = new Part(rest, how.signal);
-  const close = make('button', { type: 'button', class: 'close-details', 'aria-label': 'Close details', onclick: () => shut(true) }, icon('close'));
+  const close = make(
+    'button',
+    { type: 'button', class: 'close-details', 'aria-label': 'Close details', onclick: () => shut(true) },
+    icon('close'),
+  );
   const element = make('aside', { class: 'details', tabindex: '0', 'aria-label': 'Details of the selected span' }, close, facts, rest);
   // Its own keys scroll it.
   element.addEventListener('keydown', (event) => {
@@ -61,19 +65,26 @@ export function details(view, how) {
     const id = trace.id[span] ?? '';
     const asked = how.source.fromFile ? null : standing(trace, span, how.signal).catch(() => null);
     const start = trace.origin + BigInt(Math.round(trace.start[span] ?? 0));
-    await part.show(async (signal) => {
-      const found = await how.linked.source(trace.of[span] ?? 0).spans([id], signal);
-      return found.find((one) => one.start === start) ?? found[0];
-    }, (full, body) => {
-      if (!full) return fill(body, make('p', { class: 'second' }, 'This span is not stored any more.'));
-      fill(body, spanParts(view, trace, span, full, how));
-      element.scrollTop = 0;
-    });
+    await part.show(
+      async (signal) => {
+        const found = await how.linked.source(trace.of[span] ?? 0).spans([id], signal);
+        return found.find((one) => one.start === start) ?? found[0];
+      },
+      (full, body) => {
+        if (!full) return fill(body, make('p', { class: 'second' }, 'This span is not stored any more.'));
+        fill(body, spanParts(view, trace, span, full, how));
+        element.scrollTop = 0;
+      },
+    );
     const found = await asked;
     if (key !== shown) return;
     if (found) {
       const among = Math.max(found.faster, 1 - found.faster);
-      stands = [duration(found.median), found.faster >= 0.5 ? 'Slower than' : 'Faster than', `${among === 1 ? 'all' : share(among)} of its kind`];
+      stands = [
+        duration(found.median),
+        found.faster >= 0.5 ? 'Slower than' : 'Faster than',
+        `${among === 1 ? 'all' : share(among)} of its kind`,
+      ];
     } else stands = ['too few calls to say'];
     draw();
   };
@@ -94,7 +105,10 @@ function spanFacts(view, span, stands) {
   const waited = critical.time[span] ?? 0;
   const parent = trace.parent[span] ?? -1;
   const slow = view.causes.some((cause) => cause.span === span && cause.usual);
-  const outside = parent >= 0 && waits(trace, parent, span) && ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0) || endOf(trace, span) > endOf(trace, parent));
+  const outside =
+    parent >= 0 &&
+    waits(trace, parent, span) &&
+    ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0) || endOf(trace, span) > endOf(trace, parent));
   return [
     make('p', { class: `cut ${view.model.colour(span)}` }, make('span', { class: 'mark' }), serviceOf(trace, span)),
     make('h1', {}, nameOf(trace, span)),
@@ -105,14 +119,31 @@ function spanFacts(view, span, stands) {
       ['Self time', own >= took ? `${duration(own)}, all of it` : `${duration(own)}, ${share(own / took)}`],
       waited > 0 && ['Critical path', `${duration(waited)} of it`],
       ['Begins', (trace.start[span] ?? 0) > 0 ? `after ${duration(trace.start[span] ?? 0)}` : 'with the trace'],
-      ['Kind, status', [KINDS[trace.kind[span] ?? 0] ?? '', ', ', failed ? make('b', { class: 'failed' }, 'failed') : (STATES[trace.status[span] ?? 0] ?? '')]],
+      [
+        'Kind, status',
+        [
+          KINDS[trace.kind[span] ?? 0] ?? '',
+          ', ',
+          failed ? make('b', { class: 'failed' }, 'failed') : (STATES[trace.status[span] ?? 0] ?? ''),
+        ],
+      ],
     ]),
-    outside && make('p', { class: 'warning small' }, (trace.start[span] ?? 0) < (trace.start[parent] ?? 0)
-      ? 'It begins before its parent: the clocks of the two differ.' : 'It ends after its parent: that did not wait for it, or the clocks of the two differ.'),
-    make('p', { class: 'row span-actions' },
-      (view.model.tree.below[span] ?? 0) > 0 && button(view.subtree === span ? 'Whole tree' : 'Only this subtree', () => view.alone(view.subtree === span ? -1 : span), 'act'),
+    outside &&
+      make(
+        'p',
+        { class: 'warning small' },
+        (trace.start[span] ?? 0) < (trace.start[parent] ?? 0)
+          ? 'It begins before its parent: the clocks of the two differ.'
+          : 'It ends after its parent: that did not wait for it, or the clocks of the two differ.',
+      ),
+    make(
+      'p',
+      { class: 'row span-actions' },
+      (view.model.tree.below[span] ?? 0) > 0 &&
+        button(view.subtree === span ? 'Whole tree' : 'Only this subtree', () => view.alone(view.subtree === span ? -1 : span), 'act'),
       button('Zoom to it', () => view.zoom(trace.start[span] ?? 0, endOf(trace, span)), 'act'),
-      trace.services.length > 1 && button(`Hide ${serviceOf(trace, span)}`, () => view.hide(trace.service[span] ?? 0), 'act')),
+      trace.services.length > 1 && button(`Hide ${serviceOf(trace, span)}`, () => view.hide(trace.service[span] ?? 0), 'act'),
+    ),
   ];
 }
 
@@ -121,13 +152,20 @@ function groupFacts(view, group) {
   const { trace } = view.model;
   const first = group.members[0] ?? 0;
   /** @param {number} took */
-  const go = (took) => button(duration(took), () => view.select(group.members.find((member) => trace.duration[member] === took) ?? first), 'act');
+  const go = (took) =>
+    button(duration(took), () => view.select(group.members.find((member) => trace.duration[member] === took) ?? first), 'act');
   const isCause = view.causes.some((cause) => cause.group === group);
   return [
     make('p', { class: `cut ${view.model.colour(first)}` }, make('span', { class: 'mark' }), serviceOf(trace, first)),
     make('h1', {}, nameOf(trace, first)),
     pairs([
-      ['Calls', [make('b', { class: isCause ? 'warning' : null }, count(group.members.length)), group.inTurn ? ', one after the other' : ', side by side']],
+      [
+        'Calls',
+        [
+          make('b', { class: isCause ? 'warning' : null }, count(group.members.length)),
+          group.inTurn ? ', one after the other' : ', side by side',
+        ],
+      ],
       ['Together', duration(group.total)],
       ['Longest', go(group.longest)],
       ['Shortest', go(group.shortest)],
@@ -138,7 +176,12 @@ function groupFacts(view, group) {
 }
 
 /** @param {(false | [string, import('../shared/dom.js').Child | import('../shared/dom.js').Child[]])[]} list */
-const pairs = (list) => make('dl', {}, list.flatMap((pair) => (pair ? [make('dt', {}, pair[0]), make('dd', {}, pair[1])] : [])));
+const pairs = (list) =>
+  make(
+    'dl',
+    {},
+    list.flatMap((pair) => (pair ? [make('dt', {}, pair[0]), make('dd', {}, pair[1])] : [])),
+  );
 
 /**
  * @param {View} view @param {Trace} trace @param {number} span @param {Full} full
@@ -146,10 +189,22 @@ const pairs = (list) => make('dl', {}, list.flatMap((pair) => (pair ? [make('dt'
  */
 function spanParts(view, trace, span, full, how) {
   const values = new Map([...full.scope, ...full.resource, ...full.attributes].map((attribute) => [attribute.key, attribute.value]));
-  const known = { trace_id: trace.traceId, span_id: full.id, start: full.start, end: full.start + BigInt(Math.round(trace.duration[span] ?? 0)), attributes: values };
+  const known = {
+    trace_id: trace.traceId,
+    span_id: full.id,
+    start: full.start,
+    end: full.start + BigInt(Math.round(trace.duration[span] ?? 0)),
+    attributes: values,
+  };
   const elsewhere = make('p', { class: 'row span-actions' });
-  void about().then(({ links }) => fill(elsewhere, ['span', ...values.keys()].flatMap((on) => linksOn(links, on, known))
-    .map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name))));
+  void about().then(({ links }) =>
+    fill(
+      elsewhere,
+      ['span', ...values.keys()]
+        .flatMap((on) => linksOn(links, on, known))
+        .map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)),
+    ),
+  );
   const where = { trace, column: how.column, ask: !how.source.fromFile };
   const lists = [
     attributeList('Span', full.attributes, 'span_attr:', where),
@@ -172,26 +227,51 @@ function spanParts(view, trace, span, full, how) {
 /** @param {Full} full @param {import('./attributes.js').Where} where */
 function eventList(full, where) {
   if (full.events.length === 0) return null;
-  return make('section', { class: 'events-of' }, make('h3', {}, 'Events'), full.events.map((event) => make('div', { class: 'span-event' },
-    make('p', { class: 'event-title' }, make('span', { class: 'second' }, `+ ${duration(event.at)}`), ' ', make('b', {}, event.name || 'event')),
-    attributeList('', event.attributes, 'event:event_attr:', where))));
+  return make(
+    'section',
+    { class: 'events-of' },
+    make('h3', {}, 'Events'),
+    full.events.map((event) =>
+      make(
+        'div',
+        { class: 'span-event' },
+        make(
+          'p',
+          { class: 'event-title' },
+          make('span', { class: 'second' }, `+ ${duration(event.at)}`),
+          ' ',
+          make('b', {}, event.name || 'event'),
+        ),
+        attributeList('', event.attributes, 'event:event_attr:', where),
+      ),
+    ),
+  );
 }
 
 /** A field that leaves only attributes with a text. @param {() => (Element | null)[]} lists */
 function narrow(lists) {
-  return make('label', { class: 'field narrow' }, icon('search'), make('input', {
-    type: 'text', 'aria-label': 'Narrow the attributes', placeholder: 'Narrow', autocomplete: 'off', spellcheck: 'false',
-    oninput: (/** @type {Event} */ event) => {
-      const text = /** @type {HTMLInputElement} */ (event.target).value.trim().toLowerCase();
-      for (const list of lists()) {
-        let left = 0;
-        for (const entry of list?.querySelectorAll('.attribute') ?? []) {
-          const has = (entry.querySelector('.attribute-pair')?.textContent ?? '').toLowerCase().includes(text);
-          entry.toggleAttribute('hidden', !has);
-          left += has ? 1 : 0;
+  return make(
+    'label',
+    { class: 'field narrow' },
+    icon('search'),
+    make('input', {
+      type: 'text',
+      'aria-label': 'Narrow the attributes',
+      placeholder: 'Narrow',
+      autocomplete: 'off',
+      spellcheck: 'false',
+      oninput: (/** @type {Event} */ event) => {
+        const text = /** @type {HTMLInputElement} */ (event.target).value.trim().toLowerCase();
+        for (const list of lists()) {
+          let left = 0;
+          for (const entry of list?.querySelectorAll('.attribute') ?? []) {
+            const has = (entry.querySelector('.attribute-pair')?.textContent ?? '').toLowerCase().includes(text);
+            entry.toggleAttribute('hidden', !has);
+            left += has ? 1 : 0;
+          }
+          list?.toggleAttribute('hidden', text !== '' && left === 0);
         }
-        list?.toggleAttribute('hidden', text !== '' && left === 0);
-      }
-    },
-  }));
+      },
+    }),
+  );
 }

@@ -40,13 +40,27 @@ export function events(view, how) {
   const element = make('div', { class: 'scroll other-view', tabindex: '0', role: 'region', 'aria-label': 'Events' });
   const part = new Part(element, how.signal);
   const { trace } = view.model;
-  void part.show((signal) => (how.source.fromFile ? fromSpans(view, how.source, signal) : ask(trace.traceId, trace.origin, signal)), ({ list, cut }, body) => {
-    list.sort((a, b) => a.at - b.at);
-    if (list.length === 0) return fill(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
-    const places = new Map(view.model.trace.id.map((id, span) => [id, span]));
-    fill(body, make('p', { class: 'note' }, cut ? `${counted(list.length, 'event')} of the first ${count(MOST)} spans that have some` : counted(list.length, 'event')),
-      table(null, [['After', 'n'], 'Event', 'Span', 'Attributes'], list.map((event) => line(view, event, places.get(event.span) ?? -1))));
-  });
+  void part.show(
+    (signal) => (how.source.fromFile ? fromSpans(view, how.source, signal) : ask(trace.traceId, trace.origin, signal)),
+    ({ list, cut }, body) => {
+      list.sort((a, b) => a.at - b.at);
+      if (list.length === 0) return fill(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
+      const places = new Map(view.model.trace.id.map((id, span) => [id, span]));
+      fill(
+        body,
+        make(
+          'p',
+          { class: 'note' },
+          cut ? `${counted(list.length, 'event')} of the first ${count(MOST)} spans that have some` : counted(list.length, 'event'),
+        ),
+        table(
+          null,
+          [['After', 'n'], 'Event', 'Span', 'Attributes'],
+          list.map((event) => line(view, event, places.get(event.span) ?? -1)),
+        ),
+      );
+    },
+  );
   return element;
 }
 
@@ -60,10 +74,18 @@ async function ask(traceId, origin, signal) {
 async function fromSpans(view, source, signal) {
   const { trace } = view.model;
   const spans = await source.spans(trace.id.slice(0, MOST), signal);
-  const list = spans.flatMap((span) => span.events.map((event) => ({
-    span: span.id, at: Number(span.start - trace.origin) + event.at, name: event.name, failed: event.name === 'exception',
-    text: event.attributes.filter(({ key }) => key !== 'exception.stacktrace').map(({ key, value }) => `${key} = ${value}`).join('  ·  '),
-  })));
+  const list = spans.flatMap((span) =>
+    span.events.map((event) => ({
+      span: span.id,
+      at: Number(span.start - trace.origin) + event.at,
+      name: event.name,
+      failed: event.name === 'exception',
+      text: event.attributes
+        .filter(({ key }) => key !== 'exception.stacktrace')
+        .map(({ key, value }) => `${key} = ${value}`)
+        .join('  ·  '),
+    })),
+  );
   return { list, cut: trace.count > MOST, partial: false };
 }
 
@@ -72,10 +94,24 @@ function line(view, event, span) {
   const { trace } = view.model;
   // Spans that came since may have moved it to another place.
   const select = () => view.select(view.model.trace.id.indexOf(event.span));
-  return make('tr', { class: span >= 0 ? view.model.colour(span) : null },
+  return make(
+    'tr',
+    { class: span >= 0 ? view.model.colour(span) : null },
     make('td', { class: 'n' }, duration(event.at)),
     make('td', { class: event.failed ? 'failed' : null }, event.failed && make('b', { class: 'exclaim' }, '!'), event.name || 'event'),
-    make('td', {}, span >= 0 && make('button', { type: 'button', class: 'operation-name cut', onclick: select },
-      make('span', { class: 'mark' }), make('span', { class: 'second' }, serviceOf(trace, span)), ' ', nameOf(trace, span))),
-    make('td', { class: 'cut wide', title: event.text }, event.text));
+    make(
+      'td',
+      {},
+      span >= 0 &&
+        make(
+          'button',
+          { type: 'button', class: 'operation-name cut', onclick: select },
+          make('span', { class: 'mark' }),
+          make('span', { class: 'second' }, serviceOf(trace, span)),
+          ' ',
+          nameOf(trace, span),
+        ),
+    ),
+    make('td', { class: 'cut wide', title: event.text }, event.text),
+  );
 }

@@ -17,7 +17,8 @@ export function findText(trace, typed) {
   const found = [];
   for (let span = 0; span < trace.count; span++) {
     const code = trace.attribute[span] ?? -1;
-    const has = (names?.[trace.name[span] ?? 0] ?? 0) | (services?.[trace.service[span] ?? 0] ?? 0) | (code < 0 ? 0 : (attributes?.[code] ?? 0));
+    const has =
+      (names?.[trace.name[span] ?? 0] ?? 0) | (services?.[trace.service[span] ?? 0] ?? 0) | (code < 0 ? 0 : (attributes?.[code] ?? 0));
     if (has === all) found.push(span);
   }
   return Int32Array.from(found);

@@ -25,13 +25,22 @@ async function filterOf(typed, known) {
 export function finder(view, how) {
   const said = make('span', { class: 'small', role: 'status' });
   const input = make('input', {
-    type: 'text', 'aria-label': 'Find in this trace', placeholder: 'Find in this trace', title: 'Words, or a filter such as duration:>5ms',
-    autocomplete: 'off', spellcheck: 'false',
-    oninput: () => look(), onkeydown: (/** @type {KeyboardEvent} */ event) => press(event),
+    type: 'text',
+    'aria-label': 'Find in this trace',
+    placeholder: 'Find in this trace',
+    title: 'Words, or a filter such as duration:>5ms',
+    autocomplete: 'off',
+    spellcheck: 'false',
+    oninput: () => look(),
+    onkeydown: (/** @type {KeyboardEvent} */ event) => press(event),
   });
   /** @param {'up' | 'down'} sign @param {string} label @param {-1 | 1} step */
   const step = (sign, label, step) =>
-    make('button', { type: 'button', class: 'find-step', 'aria-label': label, hidden: true, onclick: () => view.next(view.matches, step) }, icon(sign));
+    make(
+      'button',
+      { type: 'button', class: 'find-step', 'aria-label': label, hidden: true, onclick: () => view.next(view.matches, step) },
+      icon(sign),
+    );
   const steps = [step('up', 'Previous match', -1), step('down', 'Next match', 1)];
   const element = make('label', { class: 'field find' }, icon('search'), input, said, ...steps);
   /** @type {AbortController | undefined} */
@@ -59,7 +68,10 @@ export function finder(view, how) {
     const here = `trace_id:in(${trace.traces.map((one) => one.traceId).join(',')})`;
     try {
       const known = await fields({ query: here, range: { from: 0n, to: trace.origin + DAY, last: '' } });
-      const filter = await filterOf(typed, known.map(({ value }) => value));
+      const filter = await filterOf(
+        typed,
+        known.map(({ value }) => value),
+      );
       const found = await rows(`${here} (${filter}\n) | fields span_id`, {}, { signal: own.signal });
       if (own.signal.aborted) return;
       view.found(input.value.trim(), findIds(view.model.trace, new Set(found.rows.map((row) => row['span_id'] ?? ''))));
@@ -92,7 +104,9 @@ export function finder(view, how) {
   view.watch(['matches', 'selected'], () => {
     const at = view.matches.indexOf(view.selected);
     const total = view.matches.length;
-    said.textContent = problem || (!input.value.trim() ? '' : total === 0 ? 'nothing found' : at < 0 ? `${count(total)} found` : `${count(at + 1)} of ${count(total)}`);
+    said.textContent =
+      problem ||
+      (!input.value.trim() ? '' : total === 0 ? 'nothing found' : at < 0 ? `${count(total)} found` : `${count(at + 1)} of ${count(total)}`);
     said.title = problem;
     element.classList.toggle('wrong', problem !== '');
     for (const button of steps) button.hidden = total === 0;

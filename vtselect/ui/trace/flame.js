@@ -26,10 +26,19 @@ export class Flame {
     this.lanes = lanesOf(view.model);
     this.canvas = make('canvas', { 'aria-hidden': 'true' });
     this.tip = make('p', { class: 'flame-tip', role: 'status' });
-    this.element = make('div', {
-      class: 'flame', tabindex: '0', role: 'group', 'aria-label': 'Flame: arrows go through the spans',
-      onclick: (/** @type {MouseEvent} */ event) => this.#click(event), onpointermove: (/** @type {PointerEvent} */ event) => this.#point(event),
-    }, this.canvas, this.tip);
+    this.element = make(
+      'div',
+      {
+        class: 'flame',
+        tabindex: '0',
+        role: 'group',
+        'aria-label': 'Flame: arrows go through the spans',
+        onclick: (/** @type {MouseEvent} */ event) => this.#click(event),
+        onpointermove: (/** @type {PointerEvent} */ event) => this.#point(event),
+      },
+      this.canvas,
+      this.tip,
+    );
     const sized = new ResizeObserver(() => this.#soon());
     sized.observe(this.element);
     signal.addEventListener('abort', () => sized.disconnect());

@@ -46,8 +46,17 @@ function repeated(trace, siblings) {
 function summary(trace, tree, members) {
   const first = members[0] ?? 0;
   const group = {
-    parent: trace.parent[first] ?? -1, members, total: 0, shortest: Infinity, longest: 0, failed: 0, below: 0, failedBelow: 0,
-    start: trace.start[first] ?? 0, end: 0, inTurn: false,
+    parent: trace.parent[first] ?? -1,
+    members,
+    total: 0,
+    shortest: Infinity,
+    longest: 0,
+    failed: 0,
+    below: 0,
+    failedBelow: 0,
+    start: trace.start[first] ?? 0,
+    end: 0,
+    inTurn: false,
   };
   let besides = 0;
   for (const member of members) {

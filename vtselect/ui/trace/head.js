@@ -32,28 +32,65 @@ export function head(view, how) {
     const [service, name] = [serviceOf(trace, span), nameOf(trace, span)];
     document.title = `${name}, ${service} · Traces`;
     const services = new Set(trace.service.subarray(0, spans)).size;
-    fill(element,
-      make('h1', { class: `cut ${view.model.colour(span)}` }, make('span', { class: 'mark' }), make('span', { class: 'of' }, service), ' ', name),
+    fill(
+      element,
+      make(
+        'h1',
+        { class: `cut ${view.model.colour(span)}` },
+        make('span', { class: 'mark' }),
+        make('span', { class: 'of' }, service),
+        ' ',
+        name,
+      ),
       make('span', { class: 'trace-took' }, make('b', {}, duration(trace.duration[span] ?? 0)), ' ', stands),
-      failed > 0 && make('button', { type: 'button', class: 'quiet failed', title: 'Next failed span (x)', onclick: () => view.next(view.failedSpans, 1) },
-        icon('fail'), `${count(failed)} failed`),
-      make('span', { class: 'second cut trace-facts' }, [
-        `${when(trace.origin, 3)} ${zone(trace.origin)}`, counted(spans, 'span'), counted(services, 'service'), how.fromFile && `from the file ${how.file}; nothing is stored`,
-      ].filter(Boolean).join('  ·  ')),
-      make('span', { class: 'push' }), others, linked, how.fromFile ? null : actions(view));
+      failed > 0 &&
+        make(
+          'button',
+          { type: 'button', class: 'quiet failed', title: 'Next failed span (x)', onclick: () => view.next(view.failedSpans, 1) },
+          icon('fail'),
+          `${count(failed)} failed`,
+        ),
+      make(
+        'span',
+        { class: 'second cut trace-facts' },
+        [
+          `${when(trace.origin, 3)} ${zone(trace.origin)}`,
+          counted(spans, 'span'),
+          counted(services, 'service'),
+          how.fromFile && `from the file ${how.file}; nothing is stored`,
+        ]
+          .filter(Boolean)
+          .join('  ·  '),
+      ),
+      make('span', { class: 'push' }),
+      others,
+      linked,
+      how.fromFile ? null : actions(view),
+    );
     // What was asked of a root holds until it is another one.
     const key = `${trace.id[span]} ${trace.duration[span]}`;
     if (how.fromFile || asked === key) return;
     asked = key;
-    standing(trace, span, how.signal).then((found) => fill(stands, found && rankText(found.faster)), () => {});
+    standing(trace, span, how.signal).then(
+      (found) => fill(stands, found && rankText(found.faster)),
+      () => {},
+    );
   };
   view.watch(['model'], draw);
   onClock(draw, how.signal);
   about().then(({ links }) => {
     const { trace } = view.model;
     const end = trace.origin + BigInt(Math.round(endOf(trace, view.model.root)));
-    const known = { trace_id: trace.traceId, start: trace.origin, end, attributes: new Map([['service.name', serviceOf(trace, view.model.root)]]) };
-    fill(others, linksOn(links, 'trace', known).map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)));
+    const known = {
+      trace_id: trace.traceId,
+      start: trace.origin,
+      end,
+      attributes: new Map([['service.name', serviceOf(trace, view.model.root)]]),
+    };
+    fill(
+      others,
+      linksOn(links, 'trace', known).map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)),
+    );
   });
   return element;
 }
@@ -62,18 +99,33 @@ export function head(view, how) {
 function actions(view) {
   const { traceId } = view.model.trace;
   const compare = button('Compare', () => {}, 'act');
-  popup(compare, (close) => [
-    make('a', { class: 'choice', href: link('compare', { a: traceId, b: 'usual' }), onclick: close }, 'With the usual one'),
-    make('form', { class: 'range-form', onsubmit: (/** @type {SubmitEvent} */ event) => {
-      event.preventDefault();
-      const typed = new FormData(/** @type {HTMLFormElement} */ (event.target)).get('other');
-      const other = /[0-9a-f]{32}|[0-9a-f]{16}/i.exec(String(typed).replaceAll('-', ''))?.[0];
-      if (!other) return say('A trace id has 32 hexadecimal digits');
-      close();
-      go(link('compare', { a: traceId, b: other.toLowerCase() }));
-    } }, make('span', { class: 'field' }, make('input', { name: 'other', 'aria-label': 'Id of another trace', placeholder: 'Id of another trace' })),
-    make('button', { class: 'button' }, 'Compare')),
-  ], 'Compare');
+  popup(
+    compare,
+    (close) => [
+      make('a', { class: 'choice', href: link('compare', { a: traceId, b: 'usual' }), onclick: close }, 'With the usual one'),
+      make(
+        'form',
+        {
+          class: 'range-form',
+          onsubmit: (/** @type {SubmitEvent} */ event) => {
+            event.preventDefault();
+            const typed = new FormData(/** @type {HTMLFormElement} */ (event.target)).get('other');
+            const other = /[0-9a-f]{32}|[0-9a-f]{16}/i.exec(String(typed).replaceAll('-', ''))?.[0];
+            if (!other) return say('A trace id has 32 hexadecimal digits');
+            close();
+            go(link('compare', { a: traceId, b: other.toLowerCase() }));
+          },
+        },
+        make(
+          'span',
+          { class: 'field' },
+          make('input', { name: 'other', 'aria-label': 'Id of another trace', placeholder: 'Id of another trace' }),
+        ),
+        make('button', { class: 'button' }, 'Compare'),
+      ),
+    ],
+    'Compare',
+  );
   const copies = [button('Copy link', () => void copyLink(), 'act'), button('Copy id', () => void copy(traceId, 'the trace id'), 'act')];
   return make('span', { class: 'row trace-actions' }, compare, json(traceId), copies);
 }
@@ -82,13 +134,17 @@ function actions(view) {
 function json(traceId) {
   const path = `jaeger/api/traces/${traceId}`;
   if (!get('tenant')) return make('a', { class: 'act', href: `${calls()}${path}`, target: '_blank' }, 'JSON');
-  return button('JSON', async () => {
-    try {
-      const href = URL.createObjectURL(await (await ask(path)).blob());
-      make('a', { href, download: `${traceId}.json` }).click();
-      setTimeout(() => URL.revokeObjectURL(href), 10_000);
-    } catch (error) {
-      say(error instanceof Error ? error.message : String(error));
-    }
-  }, 'act');
+  return button(
+    'JSON',
+    async () => {
+      try {
+        const href = URL.createObjectURL(await (await ask(path)).blob());
+        make('a', { href, download: `${traceId}.json` }).click();
+        setTimeout(() => URL.revokeObjectURL(href), 10_000);
+      } catch (error) {
+        say(error instanceof Error ? error.message : String(error));
+      }
+    },
+    'act',
+  );
 }

@@ -7,11 +7,24 @@ import { KINDS } from './outline.js';
 /** @typedef {import('./types.js').Outline} Outline */
 
 /** Tags that say what OTLP has fields for. */
-const FIELDS = new Set(['span.kind', 'error', 'otel.status_code', 'otel.status_description', 'otel.scope.name', 'otel.scope.version', 'w3c.tracestate']);
+const FIELDS = new Set([
+  'span.kind',
+  'error',
+  'otel.status_code',
+  'otel.status_description',
+  'otel.scope.name',
+  'otel.scope.version',
+  'w3c.tracestate',
+]);
 /** What a row shows of a span, the first that there is. */
 const TELLING = [
-  'otel.status_description', 'db.query.text', 'db.statement', 'http.response.status_code', 'http.status_code',
-  'messaging.destination.name', 'server.address',
+  'otel.status_description',
+  'db.query.text',
+  'db.statement',
+  'http.response.status_code',
+  'http.status_code',
+  'messaging.destination.name',
+  'server.address',
 ];
 
 /** @param {any} trace `{traceID, spans, processes}` @returns {Outline} */
@@ -31,7 +44,12 @@ export function jaegerOutline(trace) {
       }),
       start: spans.map((span) => (span.startTime - first) * 1000),
       duration: spans.map((span) => span.duration * 1000),
-      kind: spans.map((span) => Math.max(0, KINDS.findIndex((kind) => kind === tag(span, 'span.kind')))),
+      kind: spans.map((span) =>
+        Math.max(
+          0,
+          KINDS.findIndex((kind) => kind === tag(span, 'span.kind')),
+        ),
+      ),
       status: spans.map((span) => (tag(span, 'error') === 'true' || tag(span, 'otel.status_code') === 'ERROR' ? 2 : 0)),
       name: spans.map((span) => names.place(String(span.operationName ?? ''))),
       service: spans.map((span) => services.place(String((span.process ?? trace.processes?.[span.processID])?.serviceName ?? ''))),
@@ -49,7 +67,9 @@ export function jaegerOutline(trace) {
 /** @param {any} trace @param {any} span @returns {Full} */
 export function jaegerSpan(trace, span) {
   const process = span.process ?? trace.processes?.[span.processID];
-  const scope = ['name', 'version'].flatMap((key) => (tag(span, `otel.scope.${key}`) ? [{ key, value: tag(span, `otel.scope.${key}`), type: 'text' }] : []));
+  const scope = ['name', 'version'].flatMap((key) =>
+    tag(span, `otel.scope.${key}`) ? [{ key, value: tag(span, `otel.scope.${key}`), type: 'text' }] : [],
+  );
   return {
     id: String(span.spanID),
     message: tag(span, 'otel.status_description'),

@@ -13,7 +13,9 @@ export function lanesOf({ trace, tree }) {
   /** When the last span of a line ends. @type {number[]} */
   const until = [];
   // In order of start, so that the end of the last span says whether a line is free.
-  const order = [...tree.order].sort((a, b) => (trace.start[a] ?? 0) - (trace.start[b] ?? 0) || (tree.depth[a] ?? 0) - (tree.depth[b] ?? 0));
+  const order = [...tree.order].sort(
+    (a, b) => (trace.start[a] ?? 0) - (trace.start[b] ?? 0) || (tree.depth[a] ?? 0) - (tree.depth[b] ?? 0),
+  );
   let lines = 0;
   for (const span of order) {
     const up = trace.parent[span] ?? -1;

@@ -51,10 +51,12 @@ export class Linked {
 
   /** Lays traces that an address names, in its order: one may lie below a span of another. @param {string[]} named `TRACE.SPAN` of each */
   async restore(named) {
-    const found = await Promise.all(named.slice(0, MOST_LINKED).map((one) => {
-      const [traceId = '', below = ''] = one.split('.');
-      return this.#read(traceId, below).catch(() => null);
-    }));
+    const found = await Promise.all(
+      named.slice(0, MOST_LINKED).map((one) => {
+        const [traceId = '', below = ''] = one.split('.');
+        return this.#read(traceId, below).catch(() => null);
+      }),
+    );
     this.#add(found.flatMap((one) => (one ? [one] : [])));
   }
 

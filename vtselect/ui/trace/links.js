@@ -37,8 +37,17 @@ export async function linksOf({ traceId, origin }, signal) {
   ]);
   return [
     ...out.rows.flatMap((row) => ends(row).map((end) => ({ own: row['span_id'] ?? '', ...end, names: [], to: true }))),
-    ...into.rows.flatMap((row) => ends(row).filter((end) => end.traceId === traceId)
-      .map((end) => ({ own: end.spanId, traceId: row['trace_id'] ?? '', spanId: row['span_id'] ?? '', names: [row[SERVICE] ?? '', row['name'] ?? ''], to: false }))),
+    ...into.rows.flatMap((row) =>
+      ends(row)
+        .filter((end) => end.traceId === traceId)
+        .map((end) => ({
+          own: end.spanId,
+          traceId: row['trace_id'] ?? '',
+          spanId: row['span_id'] ?? '',
+          names: [row[SERVICE] ?? '', row['name'] ?? ''],
+          to: false,
+        })),
+    ),
   ];
 }
 
@@ -54,7 +63,12 @@ function ends(row) {
 export function linkList(view, full, linked) {
   const element = make('section', { class: 'links' });
   /** @param {Link[]} links */
-  const draw = (links) => fill(element, links.length > 0 && make('h3', {}, 'Links'), links.map((one) => entry(view, one, linked)));
+  const draw = (links) =>
+    fill(
+      element,
+      links.length > 0 && make('h3', {}, 'Links'),
+      links.map((one) => entry(view, one, linked)),
+    );
   const to = full.links.map((one) => ({ own: full.id, traceId: one.traceId, spanId: one.spanId, names: [], to: true }));
   draw(to);
   void linked.links.then((links) => draw([...to, ...links.filter((one) => !one.to && one.own === full.id)]));
@@ -69,24 +83,50 @@ export function linkedTraces(view, linked) {
     // Spans may also link to others of the same trace.
     const others = links.filter((one, at) => one.traceId !== own && links.findIndex((other) => other.traceId === one.traceId) === at);
     if (others.length === 0) return;
-    fill(element, popup(button(counted(others.length, 'linked trace'), () => {}, 'act'), () => others.map((one) => entry(view, one, linked))));
+    fill(
+      element,
+      popup(
+        button(counted(others.length, 'linked trace'), () => {}, 'act'),
+        () => others.map((one) => entry(view, one, linked)),
+      ),
+    );
   });
   return element;
 }
 
 /** @param {View} view @param {Link} one @param {Linked} linked */
 function entry(view, one, linked) {
-  const title = make('span', { class: 'cut' }, make('span', { class: 'second' }, one.to ? 'leads to ' : 'named by '),
-    one.names.length > 0 ? beside(...one.names) : `trace ${one.traceId.slice(0, 8)}…`);
+  const title = make(
+    'span',
+    { class: 'cut' },
+    make('span', { class: 'second' }, one.to ? 'leads to ' : 'named by '),
+    one.names.length > 0 ? beside(...one.names) : `trace ${one.traceId.slice(0, 8)}…`,
+  );
   const here = view.model.trace.traces[0]?.traceId === one.traceId;
-  if (here) return make('p', { class: 'span-link' }, title, button('Select', () => view.select(view.model.trace.id.indexOf(one.spanId)), 'act'));
+  if (here)
+    return make(
+      'p',
+      { class: 'span-link' },
+      title,
+      button('Select', () => view.select(view.model.trace.id.indexOf(one.spanId)), 'act'),
+    );
   const action = () => (linked.has(one.traceId) ? 'Take out' : 'Show below');
-  const lay = button(action(), async () => {
-    lay.disabled = true;
-    if (linked.has(one.traceId)) linked.take(one.traceId);
-    else await linked.lay(one.traceId, one.own).catch((error) => say(String(error.message ?? error)));
-    lay.disabled = false;
-    lay.textContent = action();
-  }, 'act');
-  return make('p', { class: 'span-link' }, title, make('a', { class: 'act', href: link(`trace/${one.traceId}`, { span: one.spanId }) }, 'Open'), !linked.own.fromFile && lay);
+  const lay = button(
+    action(),
+    async () => {
+      lay.disabled = true;
+      if (linked.has(one.traceId)) linked.take(one.traceId);
+      else await linked.lay(one.traceId, one.own).catch((error) => say(String(error.message ?? error)));
+      lay.disabled = false;
+      lay.textContent = action();
+    },
+    'act',
+  );
+  return make(
+    'p',
+    { class: 'span-link' },
+    title,
+    make('a', { class: 'act', href: link(`trace/${one.traceId}`, { span: one.spanId }) }, 'Open'),
+    !linked.own.fromFile && lay,
+  );
 }

@@ -14,7 +14,8 @@ export function marked(element, text, find) {
   const parts = [];
   let at = 0;
   while (at < text.length) {
-    const next = words.map((word) => ({ word, place: low.indexOf(word, at) }))
+    const next = words
+      .map((word) => ({ word, place: low.indexOf(word, at) }))
       .filter((one) => one.place >= 0)
       .sort((a, b) => a.place - b.place || b.word.length - a.word.length)[0];
     if (!next) break;

@@ -12,7 +12,11 @@ import { FAILED, nameOf, operation, serviceOf } from './outline.js';
 /** @typedef {{ span: number, calls: number, total: number, self: number, critical: number, failed: number }} Operation `span`: its longest call */
 
 const COLUMNS = /** @type {const} */ ([
-  ['calls', 'Calls'], ['failed', 'Failed'], ['total', 'Total'], ['self', 'Self time'], ['critical', 'On the critical path'],
+  ['calls', 'Calls'],
+  ['failed', 'Failed'],
+  ['total', 'Total'],
+  ['self', 'Self time'],
+  ['critical', 'On the critical path'],
 ]);
 const MOST = 500;
 
@@ -46,15 +50,32 @@ export function operations(view, signal) {
     const { model } = view;
     const all = operationsOf(model).sort((a, b) => b[by] - a[by] || b.total - a.total);
     const most = Math.max(1, ...all.map((one) => one.critical));
-    fill(element, table(null, ['Operation', ...COLUMNS.map(([name, title]) => make('th', { class: 'n', 'aria-sort': name === by ? 'descending' : null },
-        make('button', { type: 'button', onclick: () => change({ sort: name }) }, title))), make('th', { class: 'wide' }, make('span', { class: 'unseen' }, 'Share'))], all.slice(0, MOST).map((one) => line(view, one, most))),
-    all.length > MOST && make('p', { class: 'note' }, `${count(MOST)} of ${count(all.length)} operations`));
+    fill(
+      element,
+      table(
+        null,
+        [
+          'Operation',
+          ...COLUMNS.map(([name, title]) =>
+            make(
+              'th',
+              { class: 'n', 'aria-sort': name === by ? 'descending' : null },
+              make('button', { type: 'button', onclick: () => change({ sort: name }) }, title),
+            ),
+          ),
+          make('th', { class: 'wide' }, make('span', { class: 'unseen' }, 'Share')),
+        ],
+        all.slice(0, MOST).map((one) => line(view, one, most)),
+      ),
+      all.length > MOST && make('p', { class: 'note' }, `${count(MOST)} of ${count(all.length)} operations`),
+    );
     mark();
   };
   const mark = () => {
     const { trace } = view.model;
     const now = operation(trace, view.selected);
-    for (const row of element.querySelectorAll('tr[data-operation]')) row.classList.toggle('on', row.getAttribute('data-operation') === String(now));
+    for (const row of element.querySelectorAll('tr[data-operation]'))
+      row.classList.toggle('on', row.getAttribute('data-operation') === String(now));
   };
   view.watch(['model'], draw);
   view.watch(['selected'], mark);
@@ -65,14 +86,23 @@ export function operations(view, signal) {
 /** @param {View} view @param {Operation} one @param {number} most */
 function line(view, one, most) {
   const { trace } = view.model;
-  const name = make('button', { type: 'button', class: 'operation-name cut', title: 'Select its longest call', onclick: () => view.select(one.span) },
-    make('span', { class: 'mark' }), make('span', { class: 'second' }, serviceOf(trace, one.span)), ' ', nameOf(trace, one.span));
-  return make('tr', { class: view.model.colour(one.span), 'data-operation': operation(trace, one.span) },
+  const name = make(
+    'button',
+    { type: 'button', class: 'operation-name cut', title: 'Select its longest call', onclick: () => view.select(one.span) },
+    make('span', { class: 'mark' }),
+    make('span', { class: 'second' }, serviceOf(trace, one.span)),
+    ' ',
+    nameOf(trace, one.span),
+  );
+  return make(
+    'tr',
+    { class: view.model.colour(one.span), 'data-operation': operation(trace, one.span) },
     make('td', {}, name),
     make('td', { class: 'n' }, count(one.calls)),
     make('td', { class: 'n failed' }, one.failed > 0 && count(one.failed)),
     make('td', { class: 'n' }, duration(one.total)),
     make('td', { class: 'n' }, duration(one.self)),
     make('td', { class: 'n' }, one.critical > 0 ? duration(one.critical) : '–'),
-    make('td', { class: 'wide' }, make('i', { class: 'share-bar', style: { width: `${(one.critical / most) * 100}%` } })));
+    make('td', { class: 'wide' }, make('i', { class: 'share-bar', style: { width: `${(one.critical / most) * 100}%` } })),
+  );
 }

@@ -27,9 +27,15 @@ function full(span, resource, scope) {
     resource,
     scope,
     events: (span.events ?? []).map((/** @type {any} */ event) => ({
-      name: event.name ?? '', at: Number(BigInt(event.timeUnixNano ?? 0) - start), attributes: attributes(event.attributes),
+      name: event.name ?? '',
+      at: Number(BigInt(event.timeUnixNano ?? 0) - start),
+      attributes: attributes(event.attributes),
     })),
-    links: (span.links ?? []).map((/** @type {any} */ link) => ({ traceId: link.traceId ?? '', spanId: link.spanId ?? '', attributes: attributes(link.attributes) })),
+    links: (span.links ?? []).map((/** @type {any} */ link) => ({
+      traceId: link.traceId ?? '',
+      spanId: link.spanId ?? '',
+      attributes: attributes(link.attributes),
+    })),
     state: span.traceState ?? '',
     dropped: /** @type {const} */ (['Attributes', 'Events', 'Links'])
       .filter((what) => Number(span[`dropped${what}Count`]) > 0)
@@ -60,7 +66,8 @@ function read(value) {
 /** As JSON that people know. @param {any} value @returns {unknown} */
 function plain(value) {
   if (value?.arrayValue) return (value.arrayValue.values ?? []).map(plain);
-  if (value?.kvlistValue) return Object.fromEntries((value.kvlistValue.values ?? []).map((/** @type {any} */ entry) => [entry.key, plain(entry.value)]));
+  if (value?.kvlistValue)
+    return Object.fromEntries((value.kvlistValue.values ?? []).map((/** @type {any} */ entry) => [entry.key, plain(entry.value)]));
   if (value?.intValue !== undefined) return Number.isSafeInteger(Number(value.intValue)) ? Number(value.intValue) : value.intValue;
   return value?.stringValue ?? value?.doubleValue ?? value?.boolValue ?? value?.bytesValue ?? null;
 }

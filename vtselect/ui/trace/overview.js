@@ -18,8 +18,13 @@ export class Overview {
     this.picture = svg('svg', { 'aria-hidden': 'true' });
     this.shades = [make('i', { class: 'shade' }), make('i', { class: 'shade' })];
     this.drawn = make('i', { class: 'zoom-drawn', hidden: true });
-    this.area = make('div', { class: 'overview-area', role: 'img', onpointerdown: (/** @type {PointerEvent} */ event) => this.#drag(event) },
-      this.picture, ...this.shades, this.drawn);
+    this.area = make(
+      'div',
+      { class: 'overview-area', role: 'img', onpointerdown: (/** @type {PointerEvent} */ event) => this.#drag(event) },
+      this.picture,
+      ...this.shades,
+      this.drawn,
+    );
     this.element = make('div', { class: 'overview' }, this.area);
     const sized = new ResizeObserver(() => this.#later());
     sized.observe(this.area);
@@ -58,14 +63,17 @@ export class Overview {
     const paths = classes.map(() => '');
     lines.forEach((line, at) => {
       for (let from = 0, to = 0; from < width; from = to) {
-        for (to = from + 1; to < width && line[to] === line[from]; ) to += 1;
+        for (to = from + 1; to < width && line[to] === line[from];) to += 1;
         const code = line[from] ?? 0;
         if (code > 0) paths[code - 1] += `M${from} ${at * STEP + 1}h${to - from}v4h${from - to}z`;
       }
     });
     let marks = '';
     bad.forEach((is, at) => (marks += is ? `M${at} ${count * STEP + 2}h2v3h-2z` : ''));
-    this.picture.replaceChildren(...classes.map((colour, at) => svg('path', { class: `span-bar ${colour}`, d: paths[at] })), svg('path', { class: 'span-bad', d: marks }));
+    this.picture.replaceChildren(
+      ...classes.map((colour, at) => svg('path', { class: `span-bar ${colour}`, d: paths[at] })),
+      svg('path', { class: 'span-bad', d: marks }),
+    );
   }
 
   #shade() {
@@ -74,7 +82,10 @@ export class Overview {
     const [before, behind] = this.shades;
     if (before) before.style.width = `${left}%`;
     if (behind) behind.style.width = `${100 - right}%`;
-    this.area.setAttribute('aria-label', zoomed ? `Shown: ${duration(from)} to ${duration(to)} of ${duration(model.length)}` : `The whole trace of ${duration(model.length)}`);
+    this.area.setAttribute(
+      'aria-label',
+      zoomed ? `Shown: ${duration(from)} to ${duration(to)} of ${duration(model.length)}` : `The whole trace of ${duration(model.length)}`,
+    );
   }
 
   /** @param {PointerEvent} event */

@@ -51,7 +51,8 @@ export function open(root, page) {
 
 /** @param {HTMLElement} root @param {Page} page */
 function openTrace(root, page) {
-  const source = page.rest === 'file' ? fileSource() : serverSource(page.rest.toLowerCase().replaceAll('-', ''), get('columns') || setting('attribute'));
+  const source =
+    page.rest === 'file' ? fileSource() : serverSource(page.rest.toLowerCase().replaceAll('-', ''), get('columns') || setting('attribute'));
   if (!source) {
     fill(root, notice('The file is not here any more', make('p', {}, 'Files are not stored. Drop it on this page again.')));
     return;
@@ -59,25 +60,35 @@ function openTrace(root, page) {
   const element = make('div', { class: 'trace-page' });
   fill(root, element);
   if (page.rest !== 'file' && !TRACE_ID.test(page.rest)) {
-    fill(element, notice('This is no trace id', make('p', { class: 'server' }, page.rest), make('p', {}, 'A trace id has 32 hexadecimal digits.')));
+    fill(
+      element,
+      notice('This is no trace id', make('p', { class: 'server' }, page.rest), make('p', {}, 'A trace id has 32 hexadecimal digits.')),
+    );
     return;
   }
   const part = new Part(element, page.signal);
-  void part.show((signal) => source.outline(signal), ({ trace, partial }, body) => {
-    if (trace) show(body, trace, partial, source, page.signal);
-    else void unknown(body, page.rest, () => openTrace(root, page));
-  });
+  void part.show(
+    (signal) => source.outline(signal),
+    ({ trace, partial }, body) => {
+      if (trace) show(body, trace, partial, source, page.signal);
+      else void unknown(body, page.rest, () => openTrace(root, page));
+    },
+  );
 }
 
 /** @param {HTMLElement} body @param {Trace} trace @param {boolean} partial @param {Source} source @param {AbortSignal} signal */
 function show(body, trace, partial, source, signal) {
   const view = new View(new Model(trace));
   let own = trace;
-  const linked = new Linked(source, (laid) => {
-    view.renew(new Model(linked.join(own)));
-    // In this order, as the address may name a span that has just come.
-    change({ with: laid.join(',') }, { replace: true });
-  }, signal);
+  const linked = new Linked(
+    source,
+    (laid) => {
+      view.renew(new Model(linked.join(own)));
+      // In this order, as the address may name a span that has just come.
+      change({ with: laid.join(',') }, { replace: true });
+    },
+    signal,
+  );
   linked.links = source.fromFile ? Promise.resolve([]) : linksOf(trace, signal).catch(() => []);
   void linked.restore(get('with').split(',').filter(Boolean));
   const how = { fromFile: source.fromFile, file: fromFile()?.name ?? '', signal };
@@ -106,9 +117,23 @@ function show(body, trace, partial, source, signal) {
   const timeline = new Timeline(view, signal);
   const views = tabs();
   const main = make('div', { class: 'trace-view' });
-  fill(body, head(view, { ...how, linked }), completeness(view, { ...how, partial, read: () => read() }), causes(view, source, signal), new Overview(view, signal).element,
-    make('div', { class: 'line trace-tools' }, find.element, onlyButtons(view), shownAttribute(view, source, column), make('span', { class: 'push' }), views.element),
-    make('div', { class: 'trace-body' }, main, side.element));
+  fill(
+    body,
+    head(view, { ...how, linked }),
+    completeness(view, { ...how, partial, read: () => read() }),
+    causes(view, source, signal),
+    new Overview(view, signal).element,
+    make(
+      'div',
+      { class: 'line trace-tools' },
+      find.element,
+      onlyButtons(view),
+      shownAttribute(view, source, column),
+      make('span', { class: 'push' }),
+      views.element,
+    ),
+    make('div', { class: 'trace-body' }, main, side.element),
+  );
 
   // The others are loaded when somebody wants to see them.
   /** @type {Record<ReturnType<typeof viewName>, () => Promise<HTMLElement>>} */
@@ -157,8 +182,18 @@ function show(body, trace, partial, source, signal) {
 /** @param {HTMLElement} body @param {string} id @param {() => void} again */
 async function unknown(body, id, again) {
   const { retention_ns: kept } = await about();
-  fill(body, notice('This trace is not stored', make('p', { class: 'server' }, id),
-    make('p', {}, kept ? `All spans of the last ${duration(kept)} were searched. ` : 'All stored spans were searched. ',
-      'It may still be arriving, was not sampled, or belongs to another tenant.'),
-    make('p', { class: 'row' }, button('Try again', again), make('a', { class: 'button', href: link('') }, 'Explore'))));
+  fill(
+    body,
+    notice(
+      'This trace is not stored',
+      make('p', { class: 'server' }, id),
+      make(
+        'p',
+        {},
+        kept ? `All spans of the last ${duration(kept)} were searched. ` : 'All stored spans were searched. ',
+        'It may still be arriving, was not sampled, or belongs to another tenant.',
+      ),
+      make('p', { class: 'row' }, button('Try again', again), make('a', { class: 'button', href: link('') }, 'Explore')),
+    ),
+  );
 }

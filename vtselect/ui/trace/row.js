@@ -18,7 +18,11 @@ export class Row {
   constructor() {
     this.deep = make('span', { class: 'span-deep' });
     this.foldPath = svg('path');
-    this.fold = make('span', { class: 'span-fold' }, svg('svg', { class: 'i', viewBox: '0 0 12 12', 'aria-hidden': 'true' }, this.foldPath));
+    this.fold = make(
+      'span',
+      { class: 'span-fold' },
+      svg('svg', { class: 'i', viewBox: '0 0 12 12', 'aria-hidden': 'true' }, this.foldPath),
+    );
     this.service = make('span', { class: 'span-service' });
     this.name = make('span', { class: 'span-name' });
     this.times = make('span', { class: 'span-times' });
@@ -27,10 +31,23 @@ export class Row {
     this.bar = svg('path', { class: 'span-bar' });
     this.path = svg('path', { class: 'critical' });
     this.mark = svg('path', { class: 'span-bad' });
-    this.element = make('div', { class: 'span-row', role: 'row' },
-      make('span', { class: 'span-tree', role: 'gridcell' }, this.deep, this.fold, make('span', { class: 'mark' }), this.service, this.name, this.times, this.more),
+    this.element = make(
+      'div',
+      { class: 'span-row', role: 'row' },
+      make(
+        'span',
+        { class: 'span-tree', role: 'gridcell' },
+        this.deep,
+        this.fold,
+        make('span', { class: 'mark' }),
+        this.service,
+        this.name,
+        this.times,
+        this.more,
+      ),
       this.took,
-      make('span', { class: 'span-lane', role: 'gridcell' }, svg('svg', { 'aria-hidden': 'true' }, this.bar, this.path, this.mark)));
+      make('span', { class: 'span-lane', role: 'gridcell' }, svg('svg', { 'aria-hidden': 'true' }, this.bar, this.path, this.mark)),
+    );
     this.row = -1;
   }
 
@@ -81,7 +98,8 @@ export class Row {
     marked(this.name, nameOf(trace, span), view.find);
     this.times.textContent = group ? `×${count(group.members.length)}` : '';
     this.times.classList.toggle('warning', Boolean(cause?.group));
-    const hidden = below > 0 ? (failedBelow > 0 ? `${count(failedBelow)} failed of ${counted(below, 'span')} below` : counted(below, 'more span')) : '';
+    const hidden =
+      below > 0 ? (failedBelow > 0 ? `${count(failedBelow)} failed of ${counted(below, 'span')} below` : counted(below, 'more span')) : '';
     const text = group ? [groupText(group), hidden].filter(Boolean).join(', ') : hidden || attributeOf(trace, span);
     const bad = failed || failedBelow > 0;
     this.more.classList.toggle('failed', bad);
@@ -91,10 +109,21 @@ export class Row {
     this.took.textContent = duration(took);
     const slow = Boolean(cause?.usual || cause?.group);
     this.took.classList.toggle('warning', slow);
-    this.element.setAttribute('aria-label', [
-      serviceOf(trace, span), nameOf(trace, span), group && `${group.members.length} calls`, spoken(took), cause?.usual && `usually ${spoken(cause.usual.median)}`,
-      failed && 'failed', text, view.model.on[span] && 'on the critical path',
-    ].filter(Boolean).join(', '));
+    this.element.setAttribute(
+      'aria-label',
+      [
+        serviceOf(trace, span),
+        nameOf(trace, span),
+        group && `${group.members.length} calls`,
+        spoken(took),
+        cause?.usual && `usually ${spoken(cause.usual.median)}`,
+        failed && 'failed',
+        text,
+        view.model.on[span] && 'on the critical path',
+      ]
+        .filter(Boolean)
+        .join(', '),
+    );
   }
 
   /** @param {View} view @param {number} span @param {Group | undefined} group @param {boolean} open @param {Scale} scale */
@@ -103,9 +132,17 @@ export class Row {
     const { trace } = model;
     const start = trace.start[span] ?? 0;
     const end = group ? group.end : endOf(trace, span);
-    this.bar.setAttribute('d', group
-      ? strips(scale, group.members.map((member) => [trace.start[member] ?? 0, endOf(trace, member)]), 5, 8)
-      : boxes(scale, [[start, end]], 5, 8));
+    this.bar.setAttribute(
+      'd',
+      group
+        ? strips(
+            scale,
+            group.members.map((member) => [trace.start[member] ?? 0, endOf(trace, member)]),
+            5,
+            8,
+          )
+        : boxes(scale, [[start, end]], 5, 8),
+    );
     // What is folded away shows its part of the path here.
     const critical = new Cover(scale);
     const add = critical.add.bind(critical);

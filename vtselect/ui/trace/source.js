@@ -9,8 +9,21 @@ import { readOutline, readOutlines } from './outline.js';
 
 /** What a row shows of its span: the first of these that it has. */
 const TELLING = [
-  'status_message', 'db.query.text', 'db.statement', 'http.response.status_code', 'http.status_code', 'rpc.grpc.status_code',
-  'messaging.destination.name', 'messaging.destination', 'db.operation.name', 'db.namespace', 'db.system.name', 'db.system', 'server.address', 'peer.service', 'code.function',
+  'status_message',
+  'db.query.text',
+  'db.statement',
+  'http.response.status_code',
+  'http.status_code',
+  'rpc.grpc.status_code',
+  'messaging.destination.name',
+  'messaging.destination',
+  'db.operation.name',
+  'db.namespace',
+  'db.system.name',
+  'db.system',
+  'server.address',
+  'peer.service',
+  'code.function',
 ];
 
 /** @param {string} traceId @param {string} [attribute] What rows show instead @returns {Source} */
@@ -19,7 +32,11 @@ export function serverSource(traceId, attribute = '') {
     fromFile: false,
     attribute,
     async outline(signal) {
-      const { value, partial } = await json('ui/outline', { trace_id: traceId, column: this.attribute ? [this.attribute] : TELLING }, { signal });
+      const { value, partial } = await json(
+        'ui/outline',
+        { trace_id: traceId, column: this.attribute ? [this.attribute] : TELLING },
+        { signal },
+      );
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true };
     },
     async spans(ids, signal) {

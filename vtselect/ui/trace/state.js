@@ -21,8 +21,7 @@ export function fromAddress(view, finder) {
   const [from = NaN, to = NaN] = get('zoom').split('..').map(readDuration);
   if (from < to) {
     if (from !== Math.round(view.from) || to !== Math.round(view.to)) view.zoom(from, to);
-  }
-  else if (view.zoomed) view.zoom(0, view.model.length);
+  } else if (view.zoomed) view.zoom(0, view.model.length);
   const span = place('span');
   const wanted = span >= 0 ? span : view.model.root;
   // Both ends of a call may have the same id.

@@ -13,7 +13,8 @@ import { iso } from '../shared/time.js';
 export function address(url, known) {
   let complete = true;
   const made = url.replace(/\{([^{}]+)\}/g, (_, /** @type {string} */ name) => {
-    const value = time(name, known) ?? (name === 'trace_id' ? known.trace_id : name === 'span_id' ? known.span_id : known.attributes?.get(name));
+    const value =
+      time(name, known) ?? (name === 'trace_id' ? known.trace_id : name === 'span_id' ? known.span_id : known.attributes?.get(name));
     if (!value) complete = false;
     return encodeURIComponent(value ?? '');
   });
@@ -33,8 +34,10 @@ function time(name, known) {
 
 /** @param {LinkTemplate[]} templates @param {string} on `trace`, `span` or an attribute's key @param {Known} known @returns {{ name: string, href: string }[]} */
 export function linksOn(templates, on, known) {
-  return templates.filter((template) => template.on === on).flatMap((template) => {
-    const href = address(template.url, known);
-    return href ? [{ name: template.name, href }] : [];
-  });
+  return templates
+    .filter((template) => template.on === on)
+    .flatMap((template) => {
+      const href = address(template.url, known);
+      return href ? [{ name: template.name, href }] : [];
+    });
 }

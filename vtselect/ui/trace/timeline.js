@@ -35,13 +35,33 @@ export class Timeline {
     this.body = make('div', { class: 'span-rows', role: 'presentation' });
     this.axis = make('span', { class: 'axis', role: 'columnheader', 'aria-label': 'Time' });
     this.ticks = make('div', { class: 'ticks', 'aria-hidden': 'true' });
-    const divider = make('span', { class: 'divider', role: 'presentation', onpointerdown: (/** @type {PointerEvent} */ event) => this.#resize(event) });
-    const head = make('div', { class: 'span-head', role: 'row', 'aria-rowindex': '1' },
-      make('span', { class: 'span-tree', role: 'columnheader' }, 'Span'), make('span', { class: 'span-took', role: 'columnheader' }, 'Took'), this.axis, divider);
-    this.element = make('div', {
-      class: 'timeline', role: 'treegrid', tabindex: '0', 'aria-label': 'Spans',
-      onscroll: () => this.#draw(), onclick: (/** @type {MouseEvent} */ event) => this.#click(event),
-    }, this.ticks, head, this.body);
+    const divider = make('span', {
+      class: 'divider',
+      role: 'presentation',
+      onpointerdown: (/** @type {PointerEvent} */ event) => this.#resize(event),
+    });
+    const head = make(
+      'div',
+      { class: 'span-head', role: 'row', 'aria-rowindex': '1' },
+      make('span', { class: 'span-tree', role: 'columnheader' }, 'Span'),
+      make('span', { class: 'span-took', role: 'columnheader' }, 'Took'),
+      this.axis,
+      divider,
+    );
+    this.element = make(
+      'div',
+      {
+        class: 'timeline',
+        role: 'treegrid',
+        tabindex: '0',
+        'aria-label': 'Spans',
+        onscroll: () => this.#draw(),
+        onclick: (/** @type {MouseEvent} */ event) => this.#click(event),
+      },
+      this.ticks,
+      head,
+      this.body,
+    );
     const width = Number(setting('tree'));
     if (width >= NARROWEST) this.element.style.setProperty('--tree', `${width}px`);
     // An element that was taken out of the page has forgotten where it was scrolled to.

@@ -6,7 +6,12 @@ import { fill, icon, make } from '../shared/dom.js';
 /** @typedef {import('./view.js').View} View */
 /** @typedef {import('./view.js').Only} Only */
 
-const VIEWS = /** @type {const} */ ([['timeline', 'Timeline'], ['flame', 'Flame'], ['operations', 'Operations'], ['events', 'Events']]);
+const VIEWS = /** @type {const} */ ([
+  ['timeline', 'Timeline'],
+  ['flame', 'Flame'],
+  ['operations', 'Operations'],
+  ['events', 'Events'],
+]);
 
 /** The view that the address names. */
 export const viewName = () => VIEWS.find(([name]) => name === get('view'))?.[0] ?? 'timeline';
@@ -18,15 +23,35 @@ export function onlyButtons(view) {
   /** @param {Only} which @param {string} text @param {boolean} possible */
   const toggle = (which, text, possible) => {
     const on = view.only === which;
-    return make('button', { type: 'button', class: 'toggle', 'aria-pressed': String(on), disabled: !possible && !on, onclick: () => view.show(on ? '' : which) }, text);
+    return make(
+      'button',
+      {
+        type: 'button',
+        class: 'toggle',
+        'aria-pressed': String(on),
+        disabled: !possible && !on,
+        onclick: () => view.show(on ? '' : which),
+      },
+      text,
+    );
   };
   /** @param {string} text @param {() => void} act */
   const show = (text, act) => make('button', { type: 'button', class: 'act', onclick: act }, text);
   view.watch(['rows', 'matches', 'model', 'zoom'], () => {
-    fill(only, make('span', { class: 'second' }, 'Only'), toggle('matches', 'matches', view.matches.length > 0), toggle('failed', 'failed', view.model.failed > 0),
-      toggle('critical', 'critical path', true), make('i', { class: 'sample', title: 'The line below a bar: the trace waited for this' }));
-    fill(back, view.zoomed && show('Whole trace', () => view.zoom(0, view.model.length)), view.subtree >= 0 && show('Whole tree', () => view.alone(-1)),
-      view.model.trace.services.flatMap((service, code) => (view.hidden[code] ? [show(`Show ${service}`, () => view.hide(code))] : [])));
+    fill(
+      only,
+      make('span', { class: 'second' }, 'Only'),
+      toggle('matches', 'matches', view.matches.length > 0),
+      toggle('failed', 'failed', view.model.failed > 0),
+      toggle('critical', 'critical path', true),
+      make('i', { class: 'sample', title: 'The line below a bar: the trace waited for this' }),
+    );
+    fill(
+      back,
+      view.zoomed && show('Whole trace', () => view.zoom(0, view.model.length)),
+      view.subtree >= 0 && show('Whole tree', () => view.alone(-1)),
+      view.model.trace.services.flatMap((service, code) => (view.hidden[code] ? [show(`Show ${service}`, () => view.hide(code))] : [])),
+    );
   });
   return [only, back];
 }
@@ -35,8 +60,12 @@ export function onlyButtons(view) {
 export function shownAttribute(view, source, choose) {
   const element = make('span', { class: 'only-some' });
   const reset = { type: 'button', class: 'act', title: 'Show what tells most again', onclick: () => choose('') };
-  view.watch(['model'], () => fill(element, source.attribute && make('button', reset,
-    source.attribute.replace(/^(span|resource|scope)_attr:/, ''), ' ', icon('close'))));
+  view.watch(['model'], () =>
+    fill(
+      element,
+      source.attribute && make('button', reset, source.attribute.replace(/^(span|resource|scope)_attr:/, ''), ' ', icon('close')),
+    ),
+  );
   return element;
 }
 

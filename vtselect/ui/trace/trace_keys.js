@@ -18,36 +18,52 @@ export function bindTraceKeys(view, how) {
     view.selectRow(rows.id[to] ?? view.row);
   };
   const selected = () => view.selected;
-  bind('Trace', [
-    { keys: '/', does: 'Find', run: how.find },
-    { keys: 'ArrowDown', does: 'Next row', run: move(1) },
-    { keys: 'ArrowUp', does: 'Row before', run: move(-1) },
-    { keys: 'j', does: 'Next row', run: move(1) },
-    { keys: 'k', does: 'Row before', run: move(-1) },
-    { keys: 'PageDown', does: 'A page down', run: () => move(how.page())() },
-    { keys: 'PageUp', does: 'A page up', run: () => move(-how.page())() },
-    { keys: 'Home', does: 'First row', run: move(-Infinity) },
-    { keys: 'End', does: 'Last row', run: move(Infinity) },
-    { keys: 'ArrowRight', does: 'Open, then the first child', run: () => {
-      if (view.canOpen(view.row)) view.openNow[view.row] ? move(1)() : view.fold(view.row, true);
-    } },
-    { keys: 'ArrowLeft', does: 'Fold, then the parent', run: () => left(view) },
-    { keys: 'Enter', does: 'Open the row and its details', run: () => {
-      if (view.group(view.row)) view.fold(view.row);
-      how.showDetails();
-    } },
-    { keys: 'n', does: 'Next match', run: () => view.next(view.matches, 1) },
-    { keys: 'N', does: 'Match before', run: () => view.next(view.matches, -1) },
-    { keys: 'x', does: 'Next failed span', run: () => view.next(view.failedSpans, 1) },
-    { keys: 'X', does: 'Failed span before', run: () => view.next(view.failedSpans, -1) },
-    { keys: '[', does: 'One level less', run: () => view.level(-1) },
-    { keys: ']', does: 'One level more', run: () => view.level(1) },
-    { keys: 'c', does: 'Critical path only', run: () => view.show(view.only === 'critical' ? '' : 'critical') },
-    { keys: 's', does: 'This subtree alone', run: () => view.alone(view.subtree === selected() ? -1 : selected()) },
-    { keys: 'z', does: 'Zoom to the span', run: () => view.zoom(view.model.trace.start[selected()] ?? 0, endOf(view.model.trace, selected())) },
-    { keys: '0', does: 'The whole time', run: () => view.zoom(0, view.model.length) },
-    { keys: 'Escape', does: 'Close, clear, back out', run: how.back },
-  ], how.signal);
+  bind(
+    'Trace',
+    [
+      { keys: '/', does: 'Find', run: how.find },
+      { keys: 'ArrowDown', does: 'Next row', run: move(1) },
+      { keys: 'ArrowUp', does: 'Row before', run: move(-1) },
+      { keys: 'j', does: 'Next row', run: move(1) },
+      { keys: 'k', does: 'Row before', run: move(-1) },
+      { keys: 'PageDown', does: 'A page down', run: () => move(how.page())() },
+      { keys: 'PageUp', does: 'A page up', run: () => move(-how.page())() },
+      { keys: 'Home', does: 'First row', run: move(-Infinity) },
+      { keys: 'End', does: 'Last row', run: move(Infinity) },
+      {
+        keys: 'ArrowRight',
+        does: 'Open, then the first child',
+        run: () => {
+          if (view.canOpen(view.row)) view.openNow[view.row] ? move(1)() : view.fold(view.row, true);
+        },
+      },
+      { keys: 'ArrowLeft', does: 'Fold, then the parent', run: () => left(view) },
+      {
+        keys: 'Enter',
+        does: 'Open the row and its details',
+        run: () => {
+          if (view.group(view.row)) view.fold(view.row);
+          how.showDetails();
+        },
+      },
+      { keys: 'n', does: 'Next match', run: () => view.next(view.matches, 1) },
+      { keys: 'N', does: 'Match before', run: () => view.next(view.matches, -1) },
+      { keys: 'x', does: 'Next failed span', run: () => view.next(view.failedSpans, 1) },
+      { keys: 'X', does: 'Failed span before', run: () => view.next(view.failedSpans, -1) },
+      { keys: '[', does: 'One level less', run: () => view.level(-1) },
+      { keys: ']', does: 'One level more', run: () => view.level(1) },
+      { keys: 'c', does: 'Critical path only', run: () => view.show(view.only === 'critical' ? '' : 'critical') },
+      { keys: 's', does: 'This subtree alone', run: () => view.alone(view.subtree === selected() ? -1 : selected()) },
+      {
+        keys: 'z',
+        does: 'Zoom to the span',
+        run: () => view.zoom(view.model.trace.start[selected()] ?? 0, endOf(view.model.trace, selected())),
+      },
+      { keys: '0', does: 'The whole time', run: () => view.zoom(0, view.model.length) },
+      { keys: 'Escape', does: 'Close, clear, back out', run: how.back },
+    ],
+    how.signal,
+  );
 }
 
 /** Folds the row, or goes to the one above it. @param {View} view */

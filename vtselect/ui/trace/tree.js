@@ -25,7 +25,14 @@ export function treeOf(trace) {
     children[place] = span;
     next[up] = place + 1;
   }
-  const tree = { first, children, roots: Int32Array.from(roots), ...walk(count, first, children, roots), below: new Int32Array(count), failedBelow: new Int32Array(count) };
+  const tree = {
+    first,
+    children,
+    roots: Int32Array.from(roots),
+    ...walk(count, first, children, roots),
+    below: new Int32Array(count),
+    failedBelow: new Int32Array(count),
+  };
   addUp(trace, tree);
   return tree;
 }

@@ -52,7 +52,11 @@ export async function usualOf(model, signal) {
 export async function standing(trace, span, signal) {
   const filter = all(is(SERVICE, serviceOf(trace, span)), is('name', nameOf(trace, span)));
   const took = Math.round(trace.duration[span] ?? 0);
-  const found = await rows(`${filter} | stats count() calls, count() if (duration:<${took}) faster, quantile(0.5, duration) median`, before(trace), { signal });
+  const found = await rows(
+    `${filter} | stats count() calls, count() if (duration:<${took}) faster, quantile(0.5, duration) median`,
+    before(trace),
+    { signal },
+  );
   const row = found.rows[0];
   const calls = Number(row?.['calls'] ?? 0);
   return calls < ENOUGH ? null : { faster: Number(row?.['faster']) / calls, median: Number(row?.['median']) };

@@ -145,7 +145,8 @@ export class View {
     if (only === '') [this.keep, this.openOnly] = [null, null];
     else {
       const matching = only === 'matches' ? new Set(this.matches) : null;
-      this.keep = only === 'critical' ? on : withAncestors(trace, (span) => (matching ? matching.has(span) : trace.status[span] === FAILED));
+      this.keep =
+        only === 'critical' ? on : withAncestors(trace, (span) => (matching ? matching.has(span) : trace.status[span] === FAILED));
       this.openOnly = new Uint8Array(this.open.length).fill(1, 0, trace.count);
       if (only !== 'critical') this.openOnly.fill(1, trace.count, trace.count + repeated.groups.length);
     }
@@ -163,7 +164,11 @@ export class View {
   /** Selects the next of some spans in the order of the tree. @param {ArrayLike<number>} spans In that order @param {-1 | 1} step */
   next(spans, step) {
     const { rank } = this.model;
-    const at = nextOf(Array.from(spans, (span) => rank[span] ?? 0), rank[this.selected] ?? 0, step);
+    const at = nextOf(
+      Array.from(spans, (span) => rank[span] ?? 0),
+      rank[this.selected] ?? 0,
+      step,
+    );
     if (at >= 0) this.select(spans[at] ?? -1);
   }
 
