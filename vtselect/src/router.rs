@@ -321,12 +321,12 @@ mod tests {
     }
 
     /// Its answers never come. It hands out the context of each plan.
-    struct Stuck(tokio::sync::mpsc::UnboundedSender<QueryContext>);
+    struct Stuck(tokio::sync::mpsc::Sender<QueryContext>);
 
     #[async_trait]
     impl SpanSource for Stuck {
         async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-            self.0.send(context).unwrap();
+            self.0.send(context).await.unwrap();
             Ok(futures::stream::pending().boxed())
         }
     }
@@ -348,7 +348,7 @@ mod tests {
         ] {
             let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
             let _counting = metrics::set_default_local_recorder(&recorder);
-            let (send, mut plans) = tokio::sync::mpsc::unbounded_channel();
+            let (send, mut plans) = tokio::sync::mpsc::channel(16);
             let router = router(&config, Arc::new(Stuck(send)));
             let mut answer = Box::pin(router.oneshot(Request::get(path).body(Body::empty()).unwrap()));
             let plan = tokio::select! {

@@ -41,7 +41,7 @@ impl AllowPartial {
 ///
 /// # Errors
 /// With a message for the client where it says something else.
-pub fn asked_for_partial(params: &Params) -> Result<Option<bool>, String> {
+pub(super) fn asked_for_partial(params: &Params) -> Result<Option<bool>, String> {
     match params.get(PARAM) {
         None => Ok(None),
         Some("1" | "true") => Ok(Some(true)),
