@@ -120,7 +120,10 @@ async fn get(router: &Router, path: &str, (name, query): (&str, &str)) -> Result
 /// Those of a list of OTLP's attributes whose keys are wanted.
 fn labels(attributes: &Value, is_wanted: impl Fn(&str) -> bool) -> String {
     let label = |attribute: &Value| {
-        let (key, value) = (text(&attribute["key"]), attribute["value"].as_object()?.values().next()?);
+        let (key, value) = (
+            text(&attribute["key"]),
+            attribute["value"].as_object()?.values().next()?,
+        );
         is_wanted(&key).then(|| word(&key, &value.as_f64().map_or_else(|| text(value), rounded)))
     };
     list(attributes).filter_map(label).collect()
@@ -139,7 +142,10 @@ fn word(name: &str, value: &str) -> String {
 }
 
 fn rounded(number: f64) -> String {
-    format!("{number:.4}").trim_end_matches('0').trim_end_matches('.').to_owned()
+    format!("{number:.4}")
+        .trim_end_matches('0')
+        .trim_end_matches('.')
+        .to_owned()
 }
 
 fn text(value: &Value) -> String {

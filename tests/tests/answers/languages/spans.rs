@@ -18,7 +18,21 @@ pub fn spans() -> Vec<Span> {
 
 fn span(row: &str) -> Span {
     let cells: Vec<&str> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
-    let [_, name, trace, id, parent, service, kind, start, millis, status, more, _] = cells[..] else {
+    let [
+        _,
+        name,
+        trace,
+        id,
+        parent,
+        service,
+        kind,
+        start,
+        millis,
+        status,
+        more,
+        _,
+    ] = cells[..]
+    else {
         panic!("other columns than expected: {row}");
     };
     let seconds = start.split(':').fold(0.0, |sum, part| sum * 60.0 + number(part));

@@ -24,7 +24,8 @@ const TABLES: [(&str, &str, &str, &str); 13] = [
 ];
 
 /// How the operators are written that PromQL's parser has names for.
-const SIGNS: &str = "add + sub - mul * div / mod % pow ^ eqlc == neq != lss < lte <= gtr > gte >= land and lor or lunless unless";
+const SIGNS: &str =
+    "add + sub - mul * div / mod % pow ^ eqlc == neq != lss < lte <= gtr > gte >= land and lor or lunless unless";
 
 fn found_in(file: &str, pattern: &str) -> Vec<String> {
     let (text, pattern) = (text_of(&format!("vtselect/src/{file}")), Regex::new(pattern).unwrap());

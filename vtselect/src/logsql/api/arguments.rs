@@ -285,12 +285,14 @@ impl Call {
 
 /// The error for a query, which may be in another language.
 fn refused(text: &str, context: &ParseContext, error: &ParseError) -> ApiError {
-    ApiError::bad_request(match (corrected_query(text, context), Language::LogsQl.hint_for(text)) {
-        (_, Some(hint)) => format!("{error}\n{hint}"),
-        // The web interface makes a button of this line.
-        (Some(meant), None) => format!("{error}\ndid you mean: {meant}"),
-        (None, None) => error.to_string(),
-    })
+    ApiError::bad_request(
+        match (corrected_query(text, context), Language::LogsQl.hint_for(text)) {
+            (_, Some(hint)) => format!("{error}\n{hint}"),
+            // The web interface makes a button of this line.
+            (Some(meant), None) => format!("{error}\ndid you mean: {meant}"),
+            (None, None) => error.to_string(),
+        },
+    )
 }
 
 /// The option `global_filter` of a query and of those inside it.

@@ -210,7 +210,10 @@ fn unquoted(value: &Token<'_>, rest: &[Token<'_>]) -> Typo {
         value.raw,
         text(rest)
     );
-    let whole: String = [value.raw, " "].into_iter().chain(rest.iter().map(|token| token.raw)).collect();
+    let whole: String = [value.raw, " "]
+        .into_iter()
+        .chain(rest.iter().map(|token| token.raw))
+        .collect();
     Typo::with_edit(reason, value.start..bytes_of(rest).end, InQuotes(&whole).to_string())
 }
 
@@ -273,7 +276,10 @@ fn after_level(c: &Cursor<'_>, field: &str) -> Option<Typo> {
         _ => ":",
     };
     let meant = format!("{}{missing}", InQuotes(&format!("{field}:{name}")));
-    let reason = format!("expected quotes around the name of an attribute; write {meant}{}", text(test));
+    let reason = format!(
+        "expected quotes around the name of an attribute; write {meant}{}",
+        text(test)
+    );
     Some(Typo::with_edit(reason, bytes, meant))
 }
 

@@ -13,8 +13,8 @@ mod typed_values;
 pub use stats_query::{StatsColumns, StatsQueryError};
 pub use typed_values::WrongValue;
 
-use super::parse::{ParseContext, without_typos};
 use super::ast::{FieldPattern, Pipe, Query};
+use super::parse::{ParseContext, without_typos};
 
 const TIME: &str = "_time";
 

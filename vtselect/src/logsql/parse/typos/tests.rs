@@ -140,24 +140,46 @@ fn a_query_is_corrected_where_each_typo_has_one_spelling() {
     for (typed, meant) in [
         ("service = shop", r#""resource_attr:service.name":=shop"#),
         ("(name= x or kind =2) duration>1s", "(name:=x or kind:=2) duration:>1s"),
-        ("name == é and http.route =~ \"^/a\"", r#"name:=é and "span_attr:http.route":~"^/a""#),
+        (
+            "name == é and http.route =~ \"^/a\"",
+            r#"name:=é and "span_attr:http.route":~"^/a""#,
+        ),
         ("status = failed | limit 1", "status_code:=error | limit 1"),
         ("status>=500", r#""span_attr:http.response.status_code":>=500"#),
-        ("!traceId:=5b \"service\":x", r#"!trace_id:=5b "resource_attr:service.name":x"#),
+        (
+            "!traceId:=5b \"service\":x",
+            r#"!trace_id:=5b "resource_attr:service.name":x"#,
+        ),
         ("http.x-y:1", r#""span_attr:http.x-y":1"#),
-        ("span_attr:a.b:=1 span_attr:c>2 span_attr:d", r#""span_attr:a.b":=1 "span_attr:c":>2 "span_attr:d":*"#),
+        (
+            "span_attr:a.b:=1 span_attr:c>2 span_attr:d",
+            r#""span_attr:a.b":=1 "span_attr:c":>2 "span_attr:d":*"#,
+        ),
         ("kind not in (2, 3) && name in (a)", "!kind:in (2, 3) and name:in (a)"),
-        ("name:==x name:=~\"y\" duration:=>5ms", "name:=x name:~\"y\" duration:>=5ms"),
+        (
+            "name:==x name:=~\"y\" duration:=>5ms",
+            "name:=x name:~\"y\" duration:>=5ms",
+        ),
         ("duration:>100 ms", "duration:>100ms"),
         ("duration:>1ms <8ms", "duration:>1ms duration:<8ms"),
         ("name:=POST /orders", r#"name:="POST /orders""#),
-        ("5b8efff798038103d269b633813fc60c", "trace_id:=5b8efff798038103d269b633813fc60c"),
+        (
+            "5b8efff798038103d269b633813fc60c",
+            "trace_id:=5b8efff798038103d269b633813fc60c",
+        ),
         ("* | stats count() n | n > 5", "* | stats count() n | n:>5"),
     ] {
         assert_eq!(corrected(typed).as_deref(), Some(meant), "{typed}");
     }
     let many = "name = x ".repeat(17);
-    for typed in ["name:=x", "timeout", "name = x timeout:(", "kind = http", "name =", &many] {
+    for typed in [
+        "name:=x",
+        "timeout",
+        "name = x timeout:(",
+        "kind = http",
+        "name =",
+        &many,
+    ] {
         assert_eq!(corrected(typed), None, "{typed}");
     }
 }
