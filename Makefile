@@ -41,6 +41,7 @@ demo-cluster: setup ## start a cluster, kill a storage node under load, count th
 fix: setup-test ## format, and apply what clippy and ruff can fix by themselves
 	$(in_env) ruff check --no-cache --fix .
 	$(in_env) ruff format --no-cache .
+	npm --prefix tests/ui run --silent format -- --write
 	$(in_env) cargo fmt --all
 	$(in_env) cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 

@@ -2,25 +2,24 @@
 # Shows that the tests know what each pipe of LogsQL means: breaks one pipe after the other, and expects an example of that pipe in
 # tests/languages/logsql.txt to fail. A broken pipe hands its rows on as they are. Runs under with-env.sh.
 #
-# It compiles once: a copy of the checkout, in which the variable BROKEN_PIPE names the pipe.
+# It compiles once, with three lines by which the variable BROKEN_PIPE names the pipe. They stand in the checkout only while the tests
+# are compiled: in a copy, all crates would be compiled anew.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-copy=$CARGO_TARGET_DIR/broken-pipes
 table=vtselect/src/logsql/exec/pipes/mod.rs
-rm -rf "$copy"
-mkdir -p "$copy"
-git ls-files -z | xargs -0 cp -p --parents -t "$copy"
-cd "$copy"
+mend() { sed -i '/\/\/ break-pipes.sh$/d' "$table"; }
+mend # after a run that was killed
+trap mend EXIT
 sed -i '/^pub(super) fn build(/a\
-    struct Broken;\
-    impl Transform for Broken { fn apply(&mut self, _: &mut Rows) {} }\
-    if std::env::var("BROKEN_PIPE").is_ok_and(|name| name == node.name()) { return Ok(block(Broken)); }' "$table"
+    struct Broken; // break-pipes.sh\
+    impl Transform for Broken { fn apply(&mut self, _: &mut Rows) {} } // break-pipes.sh\
+    if std::env::var("BROKEN_PIPE").is_ok_and(|name| name == node.name()) { return Ok(block(Broken)); } // break-pipes.sh' "$table"
 grep -q BROKEN_PIPE "$table" || { echo "$table has no function build() any more" >&2; exit 1; }
-
-# With a wrapper, cargo keeps what it makes of this copy apart from what it made of the checkout, and shares the dependencies.
-tests=$(RUSTC_WORKSPACE_WRAPPER=$(command -v env) cargo test --workspace --locked --test answers --no-run --message-format=json-render-diagnostics |
+tests=$(cargo test --workspace --locked --test answers --no-run --message-format=json-render-diagnostics |
   sed -n 's/.*"executable":"\([^"]*\/answers-[^"]*\)".*/\1/p')
+mend
+
 examples() { "$tests" --exact languages::examples_hold_in_memory 2>&1; }
 examples | grep '1 passed' >/dev/null || { echo "the examples fail although no pipe is broken" >&2; exit 1; }
 

@@ -18,6 +18,7 @@ scripts() {
 
 step tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.page.json
 step tests/ui/node_modules/.bin/tsc -p tests/ui/tsconfig.json
+step npm --prefix tests/ui run --silent format -- --check
 if command -v ruff >/dev/null && command -v mypy >/dev/null; then
   step ruff check --no-cache --quiet .
   step ruff format --no-cache --quiet --check .
