@@ -15,6 +15,11 @@ pub struct SelectConfig {
     #[arg(long = "search.maxTraces", default_value_t = 10_000)]
     pub search_max_traces: usize,
 
+    /// How many links from consumers to the producers of their messages a service graph follows. Where there are more, it follows those
+    /// of a sample of the busiest services' traces, and estimates their numbers
+    #[arg(long = "search.maxLinks", default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub search_max_links: u64,
+
     /// How long a query may run. After that, it is cancelled and answered with status 503
     #[arg(long = "search.maxQueryDuration", default_value = "30s", value_parser = Period::parse_seconds)]
     pub search_max_query_duration: Period,
@@ -107,6 +112,7 @@ impl Default for SelectConfig {
     fn default() -> Self {
         Self {
             search_max_traces: 10_000,
+            search_max_links: 200_000,
             search_max_query_duration: Period::from_secs(30),
             search_max_concurrent_requests: 0,
             search_max_queue_duration: Period::from_secs(10),

@@ -5,7 +5,7 @@ use crate::query::eval::{ColumnValue, CompiledFilter, first_value, matches};
 use crate::query::natural_order::OrderKey;
 use crate::query::scalar::parse_number;
 use crate::query::states::{Pick, StateMut, Text};
-use crate::query::{AggregateQuery, Column, Filter, Function, FunctionKind, GroupKey, Groups, KeyValue};
+use crate::query::{AggregateQuery, Column, Filter, Function, FunctionKind, Groups};
 use crate::span::Span;
 
 /// The groups of the spans.
@@ -20,7 +20,7 @@ pub(super) fn groups(query: &AggregateQuery, spans: &[&Span], context: &QueryCon
     for span in spans {
         context.check()?;
         key.clear();
-        query.by.iter().for_each(|part| write_key(part, span, &mut key));
+        query.by.iter().for_each(|part| part.write_of(span, &mut key));
         let group = groups.place(&key, &fresh);
         for (number, (function, condition)) in query.functions.iter().zip(&conditions).enumerate() {
             let state = groups.states_mut(number).and_then(|states| states.get_mut(group));
@@ -32,15 +32,6 @@ pub(super) fn groups(query: &AggregateQuery, spans: &[&Span], context: &QueryCon
         }
     }
     Ok(groups)
-}
-
-/// Appends the span's part of the key.
-pub(super) fn write_key(key: &GroupKey, span: &Span, out: &mut Vec<u8>) {
-    match first_value(&key.column, span) {
-        None => key.write(KeyValue::Nothing, out),
-        Some(ColumnValue::Text(text)) => key.write(KeyValue::of_text(&key.column, &text), out),
-        Some(value) => key.write(KeyValue::of(&key.column, &value.to_value(), &mut String::new()), out),
-    }
 }
 
 /// The text of a field, empty where there is no value.

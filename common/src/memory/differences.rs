@@ -1,6 +1,5 @@
 //! What sets spans apart from others, by definition: the fields of one span after the other.
 
-use super::aggregate::write_key;
 use crate::contract::QueryError;
 use crate::query::eval::matches;
 use crate::query::states::StateMut;
@@ -17,7 +16,7 @@ pub(super) fn groups(
     for span in spans {
         let mut end = Vec::new();
         match query.time_key() {
-            Some(time) => write_key(&time, span, &mut end),
+            Some(time) => time.write_of(span, &mut end),
             None => KeyValue::Nothing.write(&mut end),
         }
         KeyValue::Bool(matches(&selection, span)).write(&mut end);
@@ -49,7 +48,7 @@ fn key_of_field(column: Column, only: Option<&[FieldValues]>, span: &Span) -> Op
     }
     let told_apart = FieldValues::told_apart(only, &column)?;
     let field = key.len();
-    write_key(&GroupKey { column, bucket: None }, span, &mut key);
+    GroupKey { column, bucket: None }.write_of(span, &mut key);
     let value = key.get(field..).unwrap_or_default();
     if told_apart.is_some_and(|known| known.iter().all(|known| known != value)) {
         key.truncate(field);

@@ -1,14 +1,12 @@
 //! Calls between services by definition, trace by trace.
 
-use super::aggregate::write_key;
 use crate::contract::{QueryContext, QueryError};
 use crate::ids::SpanId;
 use crate::query::eval::first_value;
 use crate::query::graph::{
-    ADDRESS, Call, CallFunction, DATABASE, GraphQuery, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER, Side,
-    USER, separate_sides,
+    ADDRESS, Call, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER, Side,
+    USER, links_of_messages, separate_sides,
 };
-use crate::query::states::StateMut;
 use crate::query::{Column, GroupKey, Groups, KeyValue};
 use crate::span::{Span, SpanKind, StatusCode, Trace};
 
@@ -53,7 +51,7 @@ fn node(span: &Span, trace: &Trace, names: &mut Names) -> Node {
         bucket: None,
     };
     let mut key = Vec::new();
-    write_key(&service, span, &mut key);
+    service.write_of(span, &mut key);
     let (peer, is_database) = peer(span);
     let parent = span
         .parent_span_id
@@ -68,6 +66,7 @@ fn node(span: &Span, trace: &Trace, names: &mut Names) -> Node {
         service: names.number(key),
         peer: peer.map_or(0, |peer| names.number(peer)),
         is_database,
+        links: u16::try_from(links_of_messages(span).count()).unwrap_or(u16::MAX),
     }
 }
 
@@ -136,36 +135,18 @@ fn add(query: &GraphQuery, call: &Call, trace: &Trace, nodes: &[Node], names: &N
             Side::Call => server.or(client),
         };
         match of {
-            Some(span) => write_key(&by.key, span, &mut key),
+            Some(span) => by.key.write_of(span, &mut key),
             None => by.key.write(KeyValue::Nothing, &mut key),
         }
     }
     let group = groups.place(&key, &query.new_states());
     let duration = |span: Option<&Span>| span.map(|span| i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX));
-    let time = |side: Side| match side {
-        Side::Client if call.is_timed => duration(client),
-        Side::Client | Side::Server | Side::Call => duration(server).or_else(|| duration(client)),
+    let server_time = duration(server.or(client)).unwrap_or_default();
+    let mut spans = [client, server].into_iter().flatten();
+    let measured = Measured {
+        failed: spans.any(|span| span.status_code == StatusCode::ERROR),
+        client_time: duration(client.filter(|_| call.is_timed)).unwrap_or(server_time),
+        server_time,
     };
-    let failed = [client, server]
-        .into_iter()
-        .flatten()
-        .any(|s| s.status_code == StatusCode::ERROR);
-    for (number, function) in query.functions.iter().enumerate() {
-        let state = groups.states_mut(number).and_then(|states| states.get_mut(group));
-        match (function, state) {
-            (CallFunction::Calls, Some(StateMut::Count(count))) => count.add(1),
-            (CallFunction::Failed, Some(StateMut::Count(count))) => count.add(failed.into()),
-            (CallFunction::Within { side, nanos }, Some(StateMut::Count(count))) => {
-                let within = time(*side).is_some_and(|time| time.cast_unsigned() <= *nanos);
-                count.add(within.into());
-            }
-            (CallFunction::Time(side), Some(StateMut::Sum(sum))) => {
-                time(*side).into_iter().for_each(|time| sum.update_i64(time));
-            }
-            (CallFunction::Times(side), Some(StateMut::Quantile(times))) => {
-                time(*side).into_iter().for_each(|time| times.update_i64(time));
-            }
-            _ => {}
-        }
-    }
+    query.add_call(groups, group, measured, 1);
 }

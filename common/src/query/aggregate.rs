@@ -1,6 +1,8 @@
 //! Queries for aggregates: groups of spans, and for each group the states of statistics functions, which merge across
 //! blocks and nodes.
 
+use super::eval::{ColumnValue, first_value};
+use crate::span::Span;
 use super::groups::{Groups, KeyValue};
 use super::rows::check_column;
 use super::scalar::{Bucket, BucketSize, sampling_threshold};
@@ -72,6 +74,15 @@ impl GroupKey {
                 Err(_) => KeyValue::Text(&text).write(out),
             },
             (Cow::Owned(text), _) => KeyValue::Text(&text).write(out),
+        }
+    }
+
+    /// Appends a span's part of the key.
+    pub fn write_of(&self, span: &Span, out: &mut Vec<u8>) {
+        match first_value(&self.column, span) {
+            None => self.write(KeyValue::Nothing, out),
+            Some(ColumnValue::Text(text)) => self.write(KeyValue::of_text(&self.column, &text), out),
+            Some(value) => self.write(KeyValue::of(&self.column, &value.to_value(), &mut String::new()), out),
         }
     }
 

@@ -87,10 +87,15 @@ impl Bench {
         Ok(())
     }
 
-    pub async fn try_ask(&self, plan: Plan, context: QueryContext) -> Result<Answer, QueryError> {
+    /// What has to happen before a query.
+    pub async fn settle_if_due(&self) {
         if self.mode == Mode::OneBlock && self.unsettled.swap(false, Ordering::Relaxed) {
             self.store.settle().await;
         }
+    }
+
+    pub async fn try_ask(&self, plan: Plan, context: QueryContext) -> Result<Answer, QueryError> {
+        self.settle_if_due().await;
         collect(&*self.store.source, plan, context).await
     }
 

@@ -15,7 +15,7 @@ mod concurrency;
 mod dedup;
 mod differential;
 mod limits;
-mod mixture;
+mod messages;
 mod random;
 mod ranking;
 mod round_trip;
@@ -84,6 +84,7 @@ const CASES: &[Case] = &cases![
     calls::parents_call_children,
     calls::the_service_graph,
     calls::edges_over_batches_and_ranges,
+    messages::all_apis_know_messages_by_links,
     limits::an_undecodable_message_is_refused_whole,
     limits::a_cancelled_query_ends,
     limits::an_empty_message_is_accepted,

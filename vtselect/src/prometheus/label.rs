@@ -225,7 +225,7 @@ pub(super) fn status_label(status: StatusCode) -> &'static str {
 pub(super) fn connection_labels(connection: Connection) -> (&'static str, &'static str) {
     match connection {
         Connection::Direct => ("", ""),
-        Connection::Messaging => ("messaging_system", ""),
+        Connection::Messaging | Connection::Linked => ("messaging_system", ""),
         Connection::Database => ("database", ""),
         Connection::FromOutside => ("virtual_node", "client"),
         Connection::ToOutside => ("virtual_node", "server"),

@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod differences;
 mod failure;
 mod language;
+mod messages;
 mod partial;
 mod ranked;
 mod runner;

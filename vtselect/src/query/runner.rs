@@ -1,7 +1,8 @@
 //! The gate of all queries: it gives each request its limits and its turn.
 
-use super::admission::{Admission, Turn};
-use super::{AllowPartial, AnswerKind, Failure, FailureForm, QuerySession, asked_for_partial};
+use super::messages::WithMessages;
+use super::places::{Places, Turn};
+use super::{AllowPartial, Reading};
 use crate::SelectConfig;
 use crate::http::Params;
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
@@ -80,7 +81,7 @@ impl QueryRunner {
             "bytes of memory that queries may take"
         );
         Self {
-            source,
+            source: Arc::new(WithMessages::new(source, config.search_max_links)),
             pool,
             queries: Queries::new(),
             admission: Admission::new(most, config.search_max_queue_duration.into()),

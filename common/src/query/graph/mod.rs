@@ -4,9 +4,13 @@
 //! span that stands for the call: the called one or, where nobody recorded that, the caller. A trace may lie outside the range with
 //! its other spans.
 //!
+//! A message whose consumer only links to its producer has its spans in two traces, which may lie on two nodes. A store tells of such
+//! links as [`Connection::Linked`], and who asks it finds the producers.
+//!
 //! The answer is [`Groups`]: their keys begin with the names of both services and the [`Connection`].
 
 mod edge;
+mod links;
 mod pairing;
 mod peer;
 mod shared_ids;
@@ -14,12 +18,13 @@ mod shared_ids;
 mod tests;
 
 use super::rows::check_column;
-use super::states::{Count, Quantile, State, Sum};
+use super::states::{Count, Quantile, State, StateMut, Sum};
 use super::{GroupKey, Groups, KeyValue};
 use crate::contract::QueryError;
 use serde::{Deserialize, Serialize};
 
 pub use edge::{Edge, ServiceEdge};
+pub use links::{OPERATIONS, RECEIVE, links_of_messages, may_have_links_of_messages};
 pub use pairing::{Call, Node, Pairing, Parent};
 pub use peer::{ADDRESS, DATABASE, NAMESPACE, PEERS, PORT, SERVER};
 pub use shared_ids::{SharedIds, separate_sides};
@@ -78,15 +83,35 @@ pub enum Connection {
     FromOutside = 4,
     /// To a service that records no spans
     ToOutside = 5,
+    /// No call yet, but a link by which the called span names who sent it a message
+    Linked = 6,
+}
+
+/// What is measured of a call. Times are in nanoseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Measured {
+    pub failed: bool,
+    pub client_time: i64,
+    pub server_time: i64,
+}
+
+impl Measured {
+    pub fn time(&self, side: Side) -> i64 {
+        match side {
+            Side::Client => self.client_time,
+            Side::Server | Side::Call => self.server_time,
+        }
+    }
 }
 
 impl Connection {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Direct,
         Self::Messaging,
         Self::Database,
         Self::FromOutside,
         Self::ToOutside,
+        Self::Linked,
     ];
 
     /// Its part of a group's key.
@@ -126,6 +151,27 @@ impl GraphQuery {
     /// The states of a group without calls.
     pub fn new_states(&self) -> Vec<State> {
         self.functions.iter().map(|function| function.new_state()).collect()
+    }
+
+    /// Adds a call to a group, so many times.
+    pub fn add_call(&self, groups: &mut Groups, group: usize, call: Measured, times: u64) {
+        for (number, function) in self.functions.iter().enumerate() {
+            let state = groups.states_mut(number).and_then(|states| states.get_mut(group));
+            match (*function, state) {
+                (CallFunction::Calls, Some(StateMut::Count(count))) => count.add(times),
+                (CallFunction::Failed, Some(StateMut::Count(count))) if call.failed => count.add(times),
+                (CallFunction::Within { side, nanos }, Some(StateMut::Count(count))) => {
+                    count.add(u64::from(call.time(side).cast_unsigned() <= nanos) * times);
+                }
+                (CallFunction::Time(side), Some(StateMut::Sum(sum))) => {
+                    sum.update_total(i128::from(call.time(side)) * i128::from(times), times);
+                }
+                (CallFunction::Times(side), Some(StateMut::Quantile(all))) => {
+                    (0..times).for_each(|_| all.update_i64(call.time(side)));
+                }
+                _ => {}
+            }
+        }
     }
 
     /// An error if a column has several values in a row.

@@ -8,6 +8,8 @@
 //! - A span that makes calls and names a **database** is a call by itself.
 //! - A root that is called was called **from outside**. A span that makes calls, names whom it calls, and has called no span of the
 //!   trace calls something **outside**.
+//! - Each **link** that names a message is told as it is. A consumer at the root of a trace in which its service has such links was not
+//!   called from outside: it may be the poll, with a span for each message below it.
 
 use super::Connection;
 use crate::span::SpanKind;
@@ -39,6 +41,8 @@ pub struct Node {
     pub peer: u32,
     /// It makes calls, and names a database
     pub is_database: bool,
+    /// How many of its links name messages ([`super::links_of_messages`])
+    pub links: u16,
 }
 
 /// A call by the places of its spans.
@@ -83,12 +87,16 @@ impl Pairing {
         self.answered.clear();
         self.answered.resize(trace.len(), false);
         let (mut names_callees, mut implied) = (false, Vec::new());
+        let linking = trace.iter().filter(|node| node.links > 0);
+        let linking: HashSet<u32> = linking.map(|node| node.service).collect();
         for (place, node) in (0..).zip(trace) {
             if node.makes_calls() && node.is_database {
                 found(alone(Connection::Database, place));
             }
             names_callees |= node.makes_calls() && node.peer != 0 && !node.is_database;
+            (0..node.links).for_each(|_| found(alone(Connection::Linked, place)));
             match node.parent {
+                Parent::None if node.kind == SpanKind::CONSUMER && linking.contains(&node.service) => {}
                 Parent::None if node.takes_calls() => found(alone(Connection::FromOutside, place)),
                 Parent::At(_) if node.takes_calls() => {
                     if let Some(call) = self.call_of(trace, place, node) {
@@ -145,7 +153,7 @@ impl Pairing {
 }
 
 fn alone(connection: Connection, place: u32) -> Call {
-    let is_server = connection == Connection::FromOutside;
+    let is_server = matches!(connection, Connection::FromOutside | Connection::Linked);
     Call {
         client: (!is_server).then_some(place),
         server: is_server.then_some(place),

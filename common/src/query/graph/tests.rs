@@ -23,8 +23,10 @@ fn nodes() -> impl Strategy<Value = Vec<Node>> {
         1 => Just(Parent::Missing),
         6 => (0..12u32).prop_map(Parent::At),
     ];
-    let node = (parent, select(&KINDS[..]), 1..4u32, 0..3u32, any::<bool>());
-    let node = node.prop_map(|(parent, kind, service, peer, is_database)| Node {
+    let links = prop_oneof![9 => Just(0), 1 => 1..3u16];
+    let node = (parent, select(&KINDS[..]), 1..4u32, 0..3u32, any::<bool>(), links);
+    let node = node.prop_map(|(parent, kind, service, peer, is_database, links)| Node {
+        links,
         parent,
         kind,
         service,
@@ -52,7 +54,12 @@ fn naive(trace: &[Node]) -> Calls {
         if node.is_database {
             *calls.entry((Some(place), None, Connection::Database)).or_default() += 1;
         }
-        if taking(node) && node.parent == Parent::None {
+        if node.links > 0 {
+            calls.insert((None, Some(place), Connection::Linked), node.links.into());
+        }
+        let links = |other: &Node| other.links > 0 && other.service == node.service;
+        let has_senders = node.kind == SpanKind::CONSUMER && trace.iter().any(links);
+        if taking(node) && node.parent == Parent::None && !has_senders {
             *calls.entry((None, Some(place), Connection::FromOutside)).or_default() += 1;
         }
         let beside = |other: &Node| taking(other) && other.parent == node.parent && other.service == node.service;

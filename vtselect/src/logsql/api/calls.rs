@@ -104,7 +104,7 @@ impl<'e> Called<'e> {
             server: &edge.server,
             connection: match edge.connection {
                 Connection::Direct => "direct",
-                Connection::Messaging => "messaging",
+                Connection::Messaging | Connection::Linked => "messaging",
                 Connection::Database => "database",
                 Connection::FromOutside => "from_outside",
                 Connection::ToOutside => "to_outside",

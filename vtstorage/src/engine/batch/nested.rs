@@ -107,6 +107,18 @@ impl BatchRows<'_> {
         Ok(gather.finish())
     }
 
+    /// For each link to another span than the parent, the row that has it.
+    pub fn links_to_others(&self) -> Vec<u32> {
+        let batch = self.batch;
+        let rows = (0..).zip(&batch.rows).filter(|_| !batch.links.is_empty());
+        rows.flat_map(|(number, row)| {
+            let links = batch.links.get(batch.row_links(number as usize)).unwrap_or_default();
+            let to_others = links.iter().filter(|link| link.span_id != row.parent);
+            to_others.map(move |_| number)
+        })
+        .collect()
+    }
+
     /// An id of each link that has it.
     fn link_ids<T>(
         &self,

@@ -69,9 +69,26 @@ impl BlockRows<'_> {
         want: &RowSet,
     ) -> Result<Option<Loaded>, StorageError> {
         let spans = &self.header().columns.spans;
-        let owners = nested::owners(self.pages(), spans, &Field::LinksEnd)?;
+        let mut owners = nested::owners(self.pages(), spans, &Field::LinksEnd)?;
+        if matches!(field, LinkField::TraceId | LinkField::SpanId) {
+            // Ids are read with the whole rows of their spans, and numbered as they come.
+            owners.retain(|(row, _)| want.contains(*row));
+        }
         let loaded = self.link_values(field, &owners)?;
         Ok(loaded.and_then(|loaded| values::for_owners(loaded, &owners, index, want)))
+    }
+
+    /// For each link to another span than the parent, the row that has it. No ids are read for it.
+    pub fn links_to_others(&mut self) -> Result<Vec<u32>, StorageError> {
+        let columns = &self.header().columns;
+        let mut fields = columns.links.columns.iter();
+        let Some(column) = fields.position(|column| column.field == Field::LinkSpan) else {
+            return Ok(Vec::new());
+        };
+        let owners = nested::owners(self.pages(), &columns.spans, &Field::LinksEnd)?;
+        let links = self.pages().rows_having(&columns.links, column as u16)?;
+        let owners = links.rows().iter().filter_map(|link| owners.get(link as usize));
+        Ok(owners.map(|(row, _)| *row).collect())
     }
 
     /// The values of links by the number of the link.

@@ -5,7 +5,7 @@ use super::values::{NOTHING, UNKNOWN};
 use crate::leaf::aggregate::accumulator::Accumulator;
 use crate::leaf::aggregate::grouping::Grouping;
 use common::query::KeyList;
-use common::query::graph::{Call, CallFunction, GraphQuery, Side};
+use common::query::graph::{Call, CallFunction, GraphQuery, Measured, Side};
 use common::query::states::StateMut;
 use hashbrown::HashMap;
 
@@ -23,9 +23,7 @@ pub(super) struct Calls<'s> {
 
 struct CountedCall {
     group: u32,
-    failed: bool,
-    client: i64,
-    server: i64,
+    measured: Measured,
 }
 
 impl<'s> Calls<'s> {
@@ -74,9 +72,11 @@ impl<'s> Calls<'s> {
         let failed = |fact: Option<Fact>| fact.is_some_and(|fact| fact.failed);
         self.calls.push(CountedCall {
             group,
-            failed: failed(of_client) || failed(of_server),
-            client: timed.map_or(server_time, |client| client.duration),
-            server: server_time,
+            measured: Measured {
+                failed: failed(of_client) || failed(of_server),
+                client_time: timed.map_or(server_time, |client| client.duration),
+                server_time,
+            },
         });
     }
 
@@ -119,7 +119,7 @@ impl<'s> Calls<'s> {
                 let mut times = vec![Vec::new(); places.len()];
                 for call in &self.calls {
                     if let Some(times) = times.get_mut(call.group as usize) {
-                        times.push(call.time(*side));
+                        times.push(call.measured.time(*side));
                     }
                 }
                 for (group, times) in times.iter().enumerate() {
@@ -155,11 +155,11 @@ fn totals(calls: &[CountedCall], function: CallFunction, counts: &[u64]) -> Vec<
     }
 }
 
-fn sum(calls: &[CountedCall], groups: usize, number: impl Fn(&CountedCall) -> i128) -> Vec<i128> {
+fn sum(calls: &[CountedCall], groups: usize, number: impl Fn(&Measured) -> i128) -> Vec<i128> {
     let mut totals = vec![0; groups];
     for call in calls {
         if let Some(total) = totals.get_mut(call.group as usize) {
-            *total += number(call);
+            *total += number(&call.measured);
         }
     }
     totals
@@ -167,12 +167,3 @@ fn sum(calls: &[CountedCall], groups: usize, number: impl Fn(&CountedCall) -> i1
 
 /// The place of the connection in a key.
 const CONNECTION: usize = 2;
-
-impl CountedCall {
-    fn time(&self, side: Side) -> i64 {
-        match side {
-            Side::Client => self.client,
-            Side::Server | Side::Call => self.server,
-        }
-    }
-}

@@ -3,6 +3,7 @@
 
 mod calls;
 mod kept;
+mod links;
 mod peers;
 mod shared_ids;
 mod spans;
@@ -136,7 +137,8 @@ impl RunningGraph {
         query.context.reserve(bytes, "finding calls between services")?;
         let places = places_of(&parents, rows, &traces)?;
         let mut spans = Spans::new(&self.what);
-        let added = spans.add(rows, &want, &places);
+        let linking = rows.links_to_others()?;
+        let added = spans.add(rows, &want, &places, &linking);
         let separated = added.and_then(|()| shared_ids::separate(&mut spans.nodes, rows, &traces));
         let found = separated.and_then(|()| {
             spans.mark_counting(&want, &counting);

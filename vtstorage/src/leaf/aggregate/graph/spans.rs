@@ -1,6 +1,6 @@
 //! Spans as far as calls and their statistics are concerned.
 
-use super::peers;
+use super::{links, peers};
 use super::values::Values;
 use crate::engine::error::StorageError;
 use crate::engine::numbers::{Offset as _, with_offsets};
@@ -54,12 +54,13 @@ impl Spans {
         codes.and_then(|codes| codes.get(span)).copied().unwrap_or_default()
     }
 
-    /// Adds the wanted rows; `parents` are theirs, one after the other.
+    /// Adds the wanted rows; `parents` are theirs, one after the other. `linking` has a row for each link to another span than the parent.
     pub(super) fn add(
         &mut self,
         source: &mut dyn RowSource,
         want: &RowSet,
         parents: &[Parent],
+        linking: &[u32],
     ) -> Result<(), StorageError> {
         let members = Members::new(want);
         let first = self.nodes.len();
@@ -103,6 +104,7 @@ impl Spans {
                 all.resize(self.nodes.len(), 0);
             }
         }
+        links::set(self, first, source, &members, linking)?;
         peers::set(self, first, source, &members)
     }
 

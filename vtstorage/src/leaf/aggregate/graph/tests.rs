@@ -6,12 +6,13 @@ use crate::leaf::tests::{Spread, answer, distinct, plan, ranges, some_spans, spr
 use common::contract::{QueryContext, QueryError};
 use common::ids::SpanId;
 use common::memory;
-use common::query::graph::{ADDRESS, CallFunction, CallKey, GraphQuery, PEERS, PORT, SERVER, Side};
+use common::query::graph::{ADDRESS, CallFunction, CallKey, GraphQuery, OPERATIONS, PEERS, PORT, RECEIVE, SERVER, Side};
 use common::query::regexp::Regexp;
 use common::query::text_filter::TextFilter;
 use common::query::{Column, Filter, GroupKey, Predicate, Shape, SpanField};
 use common::span::{Span, SpanKind};
 use common::time::{TimeRange, UnixNanos};
+use common::value::Attribute;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -55,6 +56,9 @@ fn calling(spans: Vec<Span>, names: &[usize]) -> Vec<Span> {
             if let Some(key) = KEYS.get(name + place) {
                 attribute.key = (*key).into();
             }
+        }
+        if let Some(key) = OPERATIONS.get(name % 4) {
+            span.attributes.push(Attribute::new(*key, RECEIVE));
         }
     }
     distinct(with_shared_ids(spans))

@@ -81,7 +81,8 @@ impl<'q> Whole<'q> {
                 None => RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant())),
             };
             query.count_rows(&rows);
-            whole.add(&mut rows, &want)?;
+            let linking = rows.links_to_others();
+            whole.add(&mut rows, &want, &linking)?;
         }
         let in_heads: HashSet<TraceId> = whole.ids.iter().map(|id| id.trace).collect();
         let mut open = whole.with_missing_parents();
@@ -105,12 +106,12 @@ impl<'q> Whole<'q> {
             first.extend(found.first());
             found.iter().for_each(|row| want.insert(*row));
         }
-        rows.keep_within(&mut want);
-        self.add(rows, &want)?;
+        let linking = rows.links_to_others()?;
+        self.add(rows, &want, &linking)?;
         Ok(first)
     }
 
-    fn add(&mut self, source: &mut dyn RowSource, want: &RowSet) -> Result<(), StorageError> {
+    fn add(&mut self, source: &mut dyn RowSource, want: &RowSet, linking: &[u32]) -> Result<(), StorageError> {
         if want.is_empty() {
             return Ok(());
         }
@@ -126,7 +127,7 @@ impl<'q> Whole<'q> {
         };
         let parents: Vec<Parent> = ids.iter().map(parent).collect();
         let first = self.spans.nodes.len();
-        self.spans.add(source, want, &parents)?;
+        self.spans.add(source, want, &parents, linking)?;
         let counting = self.query.filter.narrow(source, self.query.tenant(), want.clone())?;
         let range = self.query.plan.range;
         let facts = self.spans.facts.iter_mut().skip(first);
