@@ -7,7 +7,7 @@ use crate::query::{AnswerKind, QueryRequest};
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use common::ids::TenantId;
-use common::query::scalar::{parse_duration, parse_rfc3339};
+use common::query::scalar::{parse_duration, parse_rfc3339_of_url};
 use common::running::Caller;
 use common::tenancy::tenant_of;
 use common::time::UnixNanos;
@@ -70,7 +70,7 @@ impl Call {
         let of_seconds = |seconds: f64| seconds * if seconds > MOST_SECONDS { 1e6 } else { 1e9 };
         let nanos = match text.parse::<f64>() {
             Ok(seconds) if seconds.is_finite() => Some(of_seconds(seconds).max(0.0) as u64),
-            _ => parse_rfc3339(text).and_then(|nanos| u64::try_from(nanos).ok()),
+            _ => parse_rfc3339_of_url(text).and_then(|nanos| u64::try_from(nanos).ok()),
         };
         let unreadable = || {
             ApiError::bad_request(format!(

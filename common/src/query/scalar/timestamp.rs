@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 const SECONDS: std::ops::Range<i64> = i64::MIN / SECOND..i64::MAX / SECOND;
 const SECONDS_LENGTH: usize = "2006-01-02T15:04:05".len();
 
-/// Reads `2006-01-02T15:04:05`, then an optional fraction of up to nine digits, then `Z`, `±hh:mm` or nothing (UTC). A
+/// Reads `2006-01-02T15:04:05`, then an optional fraction of up to nine digits, then `Z`, `±hh:mm`, `±hhmm` or nothing (UTC). A
 /// space may stand for the `T`.
 pub fn parse_rfc3339(s: &str) -> Option<i64> {
     let (local, rest) = s.split_at_checked(SECONDS_LENGTH)?;
@@ -20,6 +20,14 @@ pub fn parse_rfc3339(s: &str) -> Option<i64> {
         parse_fraction(fraction.strip_prefix('.')?)?
     };
     seconds.checked_mul(SECOND)?.checked_sub(offset)?.checked_add(fraction)
+}
+
+/// As [`parse_rfc3339`], of a URL's parameter: where the `+` of its zone was not encoded, it has become a space.
+pub fn parse_rfc3339_of_url(s: &str) -> Option<i64> {
+    parse_rfc3339(s).or_else(|| {
+        let (local, zone) = s.rsplit_once(' ')?;
+        parse_rfc3339(&format!("{local}+{zone}"))
+    })
 }
 
 /// Reads exactly `2006-01-02T15:04:05.000Z`, which prints back as it was.
@@ -100,10 +108,11 @@ fn split_zone(s: &str) -> Option<(&str, i64)> {
     }
 }
 
-/// Nanoseconds of `±hh:mm`.
+/// Nanoseconds of `±hh:mm`, or of `±hhmm` as `date +%z` prints it.
 pub fn parse_zone(s: &str) -> Option<i64> {
     let sign = if s.starts_with('-') { -1 } else { 1 };
-    let (h, m) = s.strip_prefix(['+', '-'])?.split_once(':')?;
+    let digits = s.strip_prefix(['+', '-'])?;
+    let (h, m) = digits.split_once(':').or_else(|| digits.split_at_checked(2))?;
     let (h, m) = (parse_digits(h, 2)?, parse_digits(m, 2)?);
     (h <= 24 && m < 60).then_some(sign * (h * 3_600 + m * 60) * SECOND)
 }
@@ -130,10 +139,13 @@ mod tests {
             ("2023-01-15T23:45:51Z", "2023-01-15T23:45:51Z"),
             ("2023-01-16T00:45:51.123-01:00", "2023-01-16T01:45:51.123Z"),
             ("2023-01-16 00:45:51.100+01:00", "2023-01-15T23:45:51.1Z"),
+            ("2023-01-16T05:45:51.1+0530", "2023-01-16T00:15:51.1Z"),
+            ("2023-01-16T00:45:51-0700", "2023-01-16T07:45:51Z"),
             ("1677-09-21T00:12:44Z", "1677-09-21T00:12:44Z"),
             ("2262-04-11T23:47:15.999999999Z", "2262-04-11T23:47:15.999999999Z"),
         ] {
             assert_eq!(parse_rfc3339(text).map(format_rfc3339).as_deref(), Some(printed));
+            assert_eq!(parse_rfc3339_of_url(&text.replace('+', " ")), parse_rfc3339(text));
         }
     }
 
@@ -146,6 +158,8 @@ mod tests {
             "2023-02-30T00:00:00Z",
             "2023-01-01T24:00:00Z",
             "2023-01-01T00:00:00+1:00",
+            "2023-01-01T00:00:00+100",
+            "2023-01-01T00:00:00+0160",
             "2023-01-01T00:00:00.Z",
             "2023-01-01T00:00:00.1234567890Z",
             "2023-01-01T00:00:00123Z",

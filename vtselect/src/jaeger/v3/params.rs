@@ -7,7 +7,7 @@ use super::super::search::{Conditions, DEFAULT_LIMIT};
 use crate::go::duration;
 use crate::http::Params;
 use common::ids::TenantId;
-use common::query::scalar::parse_rfc3339;
+use common::query::scalar::parse_rfc3339_of_url;
 use common::query::{Filter, Plan, Shape};
 use common::time::{TimeRange, UnixNanos};
 use serde::Deserialize;
@@ -128,11 +128,7 @@ fn range(params: &Params, first: Names, second: Names) -> Result<TimeRange, ApiE
 
 /// A time in RFC 3339. Grafana does not encode the `+` of an offset, which then comes as a blank.
 fn time(text: &str) -> Result<UnixNanos, String> {
-    let nanos = parse_rfc3339(text).or_else(|| {
-        let (local, offset) = text.rsplit_once(' ')?;
-        parse_rfc3339(&format!("{local}+{offset}"))
-    });
-    match nanos {
+    match parse_rfc3339_of_url(text) {
         Some(nanos) => Ok(UnixNanos(u64::try_from(nanos).unwrap_or(0))),
         None => Err(format!(
             "expected a time such as 2026-01-31T12:00:00Z, got {:?}",

@@ -19,7 +19,7 @@ impl ParsedTime {
     }
 }
 
-/// Reads `2023`, `2023-04`, ... `2023-04-25T22:45:59.123456789` with `Z` or `±hh:mm`, and a space for the `T`; unix seconds, milliseconds,
+/// Reads `2023`, `2023-04`, ... `2023-04-25T22:45:59.123456789` with `Z`, `±hh:mm` or `±hhmm`, and a space for the `T`; unix seconds, milliseconds,
 /// microseconds or nanoseconds (by size, with fraction or exponent); `now`, `now-5m`, `-5m`, `5m`.
 /// Times without a zone are in the zone `zone_offset` nanoseconds east of UTC; a fraction needs an explicit zone.
 pub fn parse_time(s: &str, now: i64, zone_offset: i64) -> Option<ParsedTime> {
@@ -63,17 +63,14 @@ fn split_zone(s: &str) -> Option<(&str, Option<i64>)> {
     if let Some(local) = s.strip_suffix('Z') {
         return Some((local, Some(0)));
     }
-    if let Some((local, zone)) = s
-        .len()
-        .checked_sub(6)
-        .filter(|&at| at > 0)
-        .and_then(|at| s.split_at_checked(at))
-        && zone.starts_with(['+', '-'])
-        && zone.as_bytes().get(3) == Some(&b':')
-    {
-        return Some((local, Some(parse_zone(zone)?)));
+    let last_sign = s.rfind(['+', '-']).and_then(|at| s.split_at_checked(at));
+    match last_sign {
+        // Months and days have two digits, and then a `T` or nothing.
+        Some((local, zone)) if matches!(zone.as_bytes(), [_, _, _, b':', _, _] | [_, _, _, b'0'..=b'9', _]) => {
+            Some((local, Some(parse_zone(zone)?)))
+        }
+        _ => Some((s, None)),
     }
-    Some((s, None))
 }
 
 fn parse_absolute(local: &str, zone: i64) -> Option<ParsedTime> {
@@ -226,6 +223,15 @@ mod tests {
     fn a_space_is_a_t() {
         for text in ["2023-04-25 22:45Z", "2023-04-25 22", "2023-04-25 22:45:59.123-01:00"] {
             assert_eq!(range(text), range(&text.replace(' ', "T")), "{text}");
+        }
+    }
+
+    #[test]
+    fn zones_need_no_colon() {
+        for local in ["2023", "2023-04", "2023-04-25", "2023-04-25T22", "2023-04-25 22:45:59.123"] {
+            for (zone, short) in [("+05:30", "+0530"), ("-07:00", "-0700"), ("Z", "+0000")] {
+                assert_eq!(range(&format!("{local}{short}")), range(&format!("{local}{zone}")));
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use super::super::error::ApiError;
 use super::super::request::{Call, nanos, traceql};
 use super::super::traceql::ast::{Body, Constant, Hint, Metrics};
 use super::{Intervals, default_step};
-use common::query::scalar::parse_rfc3339;
+use common::query::scalar::parse_rfc3339_of_url;
 use common::time::UnixNanos;
 
 /// How many series are given if the request does not say.
@@ -133,7 +133,7 @@ fn time(call: &Call, name: &str) -> Result<Option<u64>, ApiError> {
     let time = match whole.parse::<u64>() {
         Ok(nanos) if whole.len() > MAX_SECOND_DIGITS => Some(nanos),
         Ok(seconds) => nanos_of(fraction).and_then(|rest| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(rest)),
-        Err(_) => parse_rfc3339(text).and_then(|nanos| u64::try_from(nanos).ok()),
+        Err(_) => parse_rfc3339_of_url(text).and_then(|nanos| u64::try_from(nanos).ok()),
     };
     // Storage counts nanoseconds with a sign.
     let time = time.filter(|time| i64::try_from(*time).is_ok());
