@@ -89,14 +89,23 @@ impl Lowering {
         Ok(Term::Relabelled(how, Box::new(of)))
     }
 
-    /// `of` is what may be absent, and `part` makes a term of it.
-    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
-        let labels = match bare(of) {
-            Expr::VectorSelector(selector) => labels_of(selector),
-            Expr::MatrixSelector(range) => labels_of(&range.vs),
-            _ => Labels::new(),
-        };
-        Ok(Term::Absent(labels, Box::new(self.gapped(part)?)))
+    /// `of` is what may be absent, and `part` makes a node of it.
+    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Node, ApiError>) -> Result<Node, ApiError> {
+        let labels = only_selector(of).map(labels_of).unwrap_or_default();
+        Ok(Node::Absent(labels, Box::new(self.gapped(part)?)))
+    }
+}
+
+/// The selector that an expression is, or is the rate or the increase of. Prometheus looks into no function, but VictoriaMetrics does:
+/// an alert on a silent service then says which one it is.
+fn only_selector(of: &Expr) -> Option<&VectorSelector> {
+    match bare(of) {
+        Expr::VectorSelector(selector) => Some(selector),
+        Expr::MatrixSelector(range) => Some(&range.vs),
+        Expr::Call(call) if ["rate", "irate", "increase"].contains(&call.func.name) => {
+            only_selector(call.args.args.first()?)
+        }
+        _ => None,
     }
 }
 

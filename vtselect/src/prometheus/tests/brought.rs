@@ -98,7 +98,7 @@ async fn silence_is_the_same_in_alerts_and_charts() {
     for (query, labels) in [
         (
             r#"absent(rate(traces_spanmetrics_calls_total{service="cart"}[5m]))"#,
-            json!({}),
+            json!({"service": "cart"}),
         ),
         (r#"absent(sum(rate(traces_spanmetrics_latency_bucket[5m])))"#, json!({})),
         (
