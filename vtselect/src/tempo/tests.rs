@@ -365,6 +365,31 @@ async fn tags_and_their_values_are_suggested() {
 }
 
 #[tokio::test]
+async fn a_count_of_no_spans_is_refused_with_what_to_ask() {
+    let router = router().await;
+    for query in [
+        "{ } | count() = 0",
+        "{ } | count() < 1",
+        "{ } | by(name) | count() <= 0.5",
+        "{ } | 1 > count()",
+        "({ kind = client } | count()) = 0",
+        "{ } >> ({ } | count() <= 0)",
+    ] {
+        let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
+        let (status, body) = text(&router, &format!("/api/search?q={encoded}")).await;
+        assert!(status == 400 && body.contains("!<<"), "{query}: {status} {body}");
+    }
+    for query in [
+        "{ } | count() != 1",
+        "{ kind = client } | count() < 2",
+        "{ } | count() >= 0",
+        "{ name = \"payment\" } !<< { nestedSetParent < 0 }",
+    ] {
+        assert!(!found(&router, query).await.is_empty(), "{query}");
+    }
+}
+
+#[tokio::test]
 async fn what_is_not_served_says_so() {
     let router = router().await;
     for (path, status, message) in [

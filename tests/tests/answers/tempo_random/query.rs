@@ -108,7 +108,9 @@ fn judged(random: &mut Random) -> (String, Stage) {
     let (left, of_left) = number(random);
     let (right, of_right) = match random.chance(50) {
         true => number(random),
-        false => constant(random),
+        // What only a count of no spans meets is refused.
+        false if left == "count()" => constant(random, if sign == "<" { 2 } else { 1 }),
+        false => constant(random, 0),
     };
     let stage = move |trace: &Trace, mut sets: Vec<Vec<usize>>| {
         sets.retain(|set| compared(of_left(trace, set), of_right(trace, set)));
@@ -117,8 +119,8 @@ fn judged(random: &mut Random) -> (String, Stage) {
     (format!("{left} {sign} {right}"), Box::new(stage))
 }
 
-fn constant(random: &mut Random) -> (String, Number) {
-    let number = random.below(4);
+fn constant(random: &mut Random, least: u64) -> (String, Number) {
+    let number = least + random.below(4);
     (number.to_string(), Box::new(move |_, _| Some(number as f64)))
 }
 

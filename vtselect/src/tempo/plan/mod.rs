@@ -10,7 +10,7 @@ pub(crate) use shown::Shown;
 use super::traceql::Type;
 use super::traceql::ast::{self, Body, Combination, Constant, Metrics, Query, Spanset, Summary};
 use common::query::traces::{Aggregate, Choice, Scalar, Stage, SummariesQuery, candidates};
-use common::query::{Arithmetic, Filter, Order};
+use common::query::{Arithmetic, Comparison, Filter, Order};
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -129,6 +129,29 @@ fn order(query: &Query) -> Result<Order, PlanError> {
     }
 }
 
+/// Whether a comparison of a count with a number holds for no spans only, as `count() = 0` and `1 > count()` do.
+fn is_for_no_spans(left: &ast::Scalar, how: Comparison, right: &ast::Scalar) -> bool {
+    let (counted, how, number) = match (left, right) {
+        (counted, ast::Scalar::Value(number)) => (counted, how, number),
+        (ast::Scalar::Value(number), counted) => (counted, how.mirrored(), number),
+        _ => return false,
+    };
+    let number = match number {
+        Constant::Int(number) => *number as f64,
+        Constant::Float(number) => *number,
+        _ => return false,
+    };
+    let holds = |count: f64| count.partial_cmp(&number).is_some_and(|order| how.accepts(order));
+    is_count(counted) && holds(0.0) && !holds(1.0) && !holds(f64::MAX)
+}
+
+fn is_count(scalar: &ast::Scalar) -> bool {
+    match scalar {
+        ast::Scalar::Pipeline(_, of) => is_count(of),
+        other => matches!(other, ast::Scalar::Aggregate(ast::Aggregate::Count)),
+    }
+}
+
 #[derive(Default)]
 struct Planner {
     /// The query in parentheses that numbers are of, as their names begin
@@ -148,6 +171,12 @@ impl Planner {
     fn stage(&mut self, stage: &ast::Stage) -> Result<Option<Stage>, PlanError> {
         Ok(Some(match stage {
             ast::Stage::Spans(spans) => Stage::Choose(self.choice(spans)?),
+            ast::Stage::Where(left, how, right) if is_for_no_spans(left, *how, right) => {
+                return Err(PlanError::Invalid(format!(
+                    "`{stage}` can find nothing: count() is of spans that were found. Traces without some spans are found by their \
+                     roots: `{{ name = \"payment\" }} !<< {{ nestedSetParent < 0 }}`"
+                )));
+            }
             ast::Stage::Where(left, how, right) => Stage::Where {
                 left: self.scalar(left)?,
                 how: *how,
