@@ -15,7 +15,8 @@ use common::contract::QueryContext;
 use common::ids::TraceId;
 use common::otlp::encode::{JsonForm, by_origin, protobuf, resource_spans_json};
 use common::query::{Answer, Plan};
-use common::span::{Span, Trace};
+use common::span::{Resource, SERVICE_NAME, Span, Trace};
+use common::value::Attribute;
 use prost::Message as _;
 use serde_json::json;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub(in super::super) async fn trace(
         false => Form::Json,
     };
     let response = written(&api, &call, form, move || match form {
-        Form::Protobuf => Ok(protobuf(by_origin(&trace.spans))),
+        Form::Protobuf => Ok(spans_protobuf(trace.spans)),
         _ => Ok(format!("{{\"batches\":{}}}", spans_json(&trace.spans)?).into_bytes()),
     });
     Ok(mark_partial(response.await?, partial))
@@ -73,7 +74,7 @@ pub(in super::super) async fn trace_v2(
             part.keep(&mut trace);
         }
         match form {
-            Form::Protobuf => Ok(response_protobuf(&trace.spans, why_partial)),
+            Form::Protobuf => Ok(response_protobuf(trace.spans, why_partial)),
             Form::Json => response_json(&trace.spans, why_partial),
             Form::Short => Ok(response_short(&trace.spans, why_partial)),
         }
@@ -106,13 +107,25 @@ fn levels(call: &Call, name: &str, default: usize) -> Result<usize, ApiError> {
     }
 }
 
-fn response_protobuf(spans: &[Span], why_partial: Option<&str>) -> Vec<u8> {
+/// Grafana shows no spans whose resource has no attributes: these get the name that SDKs give to a service without one.
+fn spans_protobuf(mut spans: Vec<Span>) -> Vec<u8> {
+    let nameless = Arc::new(Resource {
+        attributes: vec![Attribute::new(SERVICE_NAME, "unknown_service")],
+        ..Resource::default()
+    });
+    for span in spans.iter_mut().filter(|span| span.resource.attributes.is_empty()) {
+        span.resource = nameless.clone();
+    }
+    protobuf(by_origin(&spans))
+}
+
+fn response_protobuf(spans: Vec<Span>, why_partial: Option<&str>) -> Vec<u8> {
     let status = match why_partial {
         Some(_) => PartialStatus::Partial,
         None => PartialStatus::Complete,
     };
     let response = TraceByIdResponse {
-        trace: Some(protobuf(by_origin(spans))),
+        trace: Some(spans_protobuf(spans)),
         metrics: Some(TraceByIdMetrics::default()),
         status: status.into(),
         message: why_partial.unwrap_or_default().to_owned(),
