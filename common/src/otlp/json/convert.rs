@@ -41,10 +41,14 @@ impl Converter {
         let mut json = serde_json::Deserializer::from_str(text);
         // Depth is bounded here, by MAX_VALUE_DEPTH; skipping unknown fields does not recurse.
         json.disable_recursion_limit();
-        let read = json.deserialize_any(Root(&mut self)).and_then(|()| json.end());
-        match read {
+        if let Err(error) = json.deserialize_any(Root(&mut self)) {
+            return Err(JsonError(format!("{}{error}", self.path_text())));
+        }
+        match json.end() {
             Ok(()) => Ok((self.out.finish(), self.left_out)),
-            Err(error) => Err(JsonError(format!("{}{error}", self.path_text()))),
+            Err(error) => Err(JsonError(format!(
+                "{error}: a request is one JSON object; of a file with one in each line, send each line by itself"
+            ))),
         }
     }
 
