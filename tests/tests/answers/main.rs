@@ -1,6 +1,7 @@
 //! Answers are right, whatever keeps the spans and whoever asks: the contract suite on each kind of store, and the query APIs as
 //! their clients call them.
 
+mod clients;
 mod contract_cluster;
 mod contract_engine;
 mod contract_memory;

@@ -1,7 +1,6 @@
 //! The shapes of answers, over a few spans in memory.
 
 mod odd;
-mod schema;
 
 use crate::SelectConfig;
 use crate::jaeger::JaegerApi;

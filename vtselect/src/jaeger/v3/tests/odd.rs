@@ -1,9 +1,8 @@
-//! Spans with odd values, read as strictly as Jaeger's newest web interface reads them.
+//! What becomes of values that Jaeger's newest web interface refuses, and how traces say more than their spans.
 
-use super::schema::{SERVICES, SUMMARIES, TRACE};
 use super::*;
 use crate::jaeger::envelope::PARTIAL;
-use common::span::{Event, Link, Scope};
+use common::span::Link;
 use common::value::AttrValue;
 
 /// Values that OTLP allows, and the schema does not.
@@ -25,108 +24,9 @@ fn odd_values() -> Vec<Attribute> {
     ]
 }
 
-/// Values that are fine, and easily lost.
-fn plain_values() -> Vec<Attribute> {
-    vec![
-        Attribute::new("text", ""),
-        Attribute::new("zero", 0i64),
-        Attribute::new("least", i64::MIN),
-        Attribute::new("no", false),
-        Attribute::new("half", -0.5),
-        Attribute::new("huge", f64::MAX),
-        Attribute::new("bytes", AttrValue::Bytes([0, 255].as_slice().into())),
-        Attribute::new("empty", AttrValue::Map(Vec::new())),
-    ]
-}
-
-/// One span for each odd thing, in a trace of its own.
-fn odd_spans() -> Vec<(&'static str, Span)> {
-    let attributes = odd_values();
-    let event = |time, attributes| Event {
-        time: UnixNanos(time),
-        attributes,
-        ..Event::default()
-    };
-    let link = Link {
-        trace_id: TraceId([9; 16]),
-        ..Link::default()
-    };
-    let mut spans = vec![
-        (
-            "kind above",
-            Span {
-                kind: SpanKind(6),
-                ..Span::default()
-            },
-        ),
-        (
-            "kind below",
-            Span {
-                kind: SpanKind(-1),
-                ..Span::default()
-            },
-        ),
-        (
-            "status",
-            Span {
-                status_code: StatusCode(3),
-                ..Span::default()
-            },
-        ),
-        (
-            "link without a span",
-            Span {
-                links: vec![link],
-                ..Span::default()
-            },
-        ),
-        (
-            "event",
-            Span {
-                events: vec![event(0, attributes.clone())],
-                ..Span::default()
-            },
-        ),
-        (
-            "scope",
-            Span {
-                scope: Arc::new(Scope {
-                    attributes: attributes.clone(),
-                    ..Scope::default()
-                }),
-                ..Span::default()
-            },
-        ),
-        (
-            "resource",
-            Span {
-                resource: Arc::new(Resource {
-                    attributes: attributes.clone(),
-                    ..Resource::default()
-                }),
-                ..Span::default()
-            },
-        ),
-    ];
-    for attribute in attributes {
-        spans.push((
-            "attribute",
-            Span {
-                attributes: vec![attribute],
-                ..Span::default()
-            },
-        ));
-    }
-    for (trace, (_, span)) in (1..).zip(&mut spans) {
-        (span.trace_id, span.span_id) = (TraceId([trace; 16]), SpanId([trace; 8]));
-        (span.start, span.end) = (UnixNanos(START), UnixNanos(START + 1));
-    }
-    spans
-}
-
-async fn trace_of(span: &Span, params: &str) -> Value {
+async fn trace_of(span: &Span) -> Value {
     let spans = vec![span.clone()];
-    let path = format!("/api/v3/traces/{}{params}", span.trace_id);
+    let path = format!("/api/v3/traces/{}", span.trace_id);
     let (status, answer) = ask(Few { spans, away: false }, &path).await;
     assert_eq!(status, 200, "{answer}");
     answer
@@ -134,25 +34,6 @@ async fn trace_of(span: &Span, params: &str) -> Value {
 
 fn first_span(answer: &Value) -> &Value {
     &answer["result"]["resourceSpans"][0]["scopeSpans"][0]["spans"][0]
-}
-
-#[tokio::test]
-async fn the_web_interface_reads_each_odd_trace() {
-    for (what, span) in odd_spans() {
-        let answer = trace_of(&span, "").await;
-        assert_eq!(TRACE.check(&answer), Ok(()), "{what}");
-        assert_eq!(first_span(&answer)["spanId"], span.span_id.to_string());
-        // As it was sent, it is what the schema refuses.
-        let raw = trace_of(&span, "?rawTraces=true").await;
-        assert!(TRACE.check(&raw).is_err(), "{what}: {raw}");
-    }
-    let plain = Span {
-        attributes: plain_values(),
-        ..span(1, 1, None, Some("shop"))
-    };
-    let answer = trace_of(&plain, "").await;
-    assert_eq!(TRACE.check(&answer), Ok(()));
-    assert_eq!(first_span(&answer)["attributes"].as_array().unwrap().len(), 8);
 }
 
 #[tokio::test]
@@ -168,7 +49,7 @@ async fn odd_values_are_shown_as_texts() {
         links: vec![link],
         ..Span::default()
     };
-    let answer = trace_of(&early, "").await;
+    let answer = trace_of(&early).await;
     let span = first_span(&answer);
     let text = |text: &str| json!({"stringValue": text});
     let list = json!([text(""), text("a"), text("NaN"), {"arrayValue": {}}]);
@@ -187,21 +68,6 @@ async fn odd_values_are_shown_as_texts() {
         span["links"],
         json!([{"traceId": "09".repeat(16), "spanId": "0".repeat(16)}])
     );
-}
-
-#[tokio::test]
-async fn the_web_interface_reads_the_lists() {
-    let mut spans = some_spans();
-    spans.extend(odd_spans().into_iter().map(|(_, span)| span));
-    for (path, schema) in [
-        ("/api/v3/services".to_owned(), SERVICES),
-        (format!("/api/v3/trace-summaries?{WINDOW}"), SUMMARIES),
-        (format!("/api/v3/traces?{WINDOW}"), TRACE),
-    ] {
-        let spans = spans.clone();
-        let (status, answer) = ask(Few { spans, away: false }, &path).await;
-        assert_eq!((status, schema.check(&answer)), (200, Ok(())), "{path}");
-    }
 }
 
 #[tokio::test]

@@ -1,0 +1,137 @@
+//! Spans with all that OTLP allows and that is rare: a trace with one odd thing in each span, and a very long one.
+
+use common::contract::{BatchWrite, SpanSink};
+use common::ids::{RequestId, SpanId, TenantId, TraceId};
+use common::otlp::encode::{by_origin, protobuf};
+use common::query::scalar::format_rfc3339;
+use common::span::{Event, Link, Resource, SERVICE_NAME, Scope, Span, SpanKind, StatusCode};
+use common::time::UnixNanos;
+use common::value::{AttrValue, Attribute};
+use std::sync::{Arc, LazyLock};
+
+const SECOND: u64 = 1_000_000_000;
+const ODD: TraceId = TraceId([0xd; 16]);
+/// Its first half is zeros, as in ids of older clients.
+const LONG: TraceId = TraceId(0xabc_u128.to_be_bytes());
+
+/// In seconds, and at a full minute.
+static NOW: LazyLock<u64> = LazyLock::new(|| UnixNanos::now().0 / SECOND / 60 * 60);
+
+/// A text with the ids of both traces, and with the hour that they are in. The long one lies before `$LATER`.
+pub(super) fn filled_in(text: &str) -> String {
+    let time = |seconds: u64| format_rfc3339((seconds * SECOND).cast_signed());
+    let (start, later) = (*NOW - 3_600, *NOW - 1_200);
+    let values = [
+        ("$ODD", ODD.to_string()),
+        ("$LONG", LONG.to_string()),
+        ("$START", start.to_string()),
+        ("$LATER", later.to_string()),
+        ("$END", NOW.to_string()),
+        ("$FROM", time(later)),
+        ("$UNTIL", time(*NOW)),
+    ];
+    values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+}
+
+pub(super) async fn write_to(sink: &dyn SpanSink) {
+    for spans in [odd_trace(), long_trace()] {
+        let (tenant, otlp) = (TenantId::default(), protobuf(by_origin(&spans)));
+        let request_id = RequestId::of(tenant, &otlp);
+        let otlp = otlp.into();
+        sink.write(BatchWrite { tenant, request_id, otlp }).await.unwrap();
+    }
+}
+
+fn resource(attributes: Vec<Attribute>) -> Arc<Resource> {
+    Arc::new(Resource { attributes, ..Resource::default() })
+}
+
+fn service(name: impl Into<AttrValue>) -> Arc<Resource> {
+    resource(vec![Attribute::new(SERVICE_NAME, name)])
+}
+
+fn id(number: u64) -> SpanId {
+    SpanId(number.to_be_bytes())
+}
+
+fn odd_values() -> Vec<Attribute> {
+    let list = AttrValue::Array(vec![AttrValue::Empty, 1i64.into(), f64::NAN.into(), AttrValue::Array(Vec::new())]);
+    let map = vec![Attribute::new("none", AttrValue::Empty), Attribute::new("", list.clone())];
+    vec![
+        Attribute::new("none", AttrValue::Empty),
+        Attribute::new("nan", f64::NAN),
+        Attribute::new("infinite", f64::NEG_INFINITY),
+        Attribute::new("huge", f64::MAX),
+        Attribute::new("least", i64::MIN),
+        Attribute::new("list", list),
+        Attribute::new("map", AttrValue::Map(map)),
+        Attribute::new("bytes", AttrValue::Bytes([0, 255].as_slice().into())),
+        Attribute::new("", "without a key"),
+        Attribute::new("a/b", "\0\"\\\n\u{2028}\u{1f600}"),
+        Attribute::new("empty", ""),
+        Attribute::new("code", 500i64),
+        Attribute::new("code", false),
+        Attribute::new("network.peer.address", "no address"),
+        Attribute::new("net.peer.port", 70_000i64),
+    ]
+}
+
+/// A root and 19 children.
+fn odd_trace() -> Vec<Span> {
+    let changes: [fn(&mut Span); 20] = [
+        |root| root.parent_span_id = None,
+        |span| span.attributes = odd_values(),
+        |span| span.attributes = vec![Attribute::new("code", "E500")],
+        |span| span.resource = resource(odd_values()),
+        |span| span.resource = resource(Vec::new()),
+        |span| span.resource = service(7i64),
+        |span| span.resource = service("a/b \"c\""),
+        |span| span.scope = Arc::new(Scope { attributes: odd_values(), ..Scope::default() }),
+        |span| span.events = vec![Event::default(), Event { attributes: odd_values(), ..Event::default() }],
+        |span| span.links = vec![Link::default(), Link { trace_id: LONG, attributes: odd_values(), ..Link::default() }],
+        |span| span.name = "".into(),
+        |span| span.kind = SpanKind(6),
+        |span| span.kind = SpanKind(-1),
+        |span| span.status_code = StatusCode(3),
+        |span| (span.status_code, span.resource) = (StatusCode::ERROR, service("mail")),
+        |span| span.end = UnixNanos(0),
+        |span| span.end = UnixNanos(u64::MAX),
+        |span| span.parent_span_id = Some(span.span_id),
+        |span| span.parent_span_id = Some(id(999)),
+        |span| (span.flags, span.dropped_links_count) = (u32::MAX, u32::MAX),
+    ];
+    let span = |(number, change): (u64, fn(&mut Span))| {
+        let start = (*NOW - 600) * SECOND + number;
+        let mut span = Span {
+            trace_id: ODD,
+            span_id: id(number),
+            parent_span_id: Some(id(1)),
+            name: format!("odd {number}").into(),
+            kind: SpanKind::SERVER,
+            start: UnixNanos(start),
+            end: UnixNanos(start + number * 1_000_000),
+            resource: service("shop"),
+            ..Span::default()
+        };
+        change(&mut span);
+        span
+    };
+    (1..).zip(changes).map(span).collect()
+}
+
+/// 20,000 spans, 500 levels deep, and too large for one message of gRPC.
+fn long_trace() -> Vec<Span> {
+    let (resource, text) = (service("import"), AttrValue::from("x".repeat(200).as_str()));
+    let span = |number: u64| Span {
+        trace_id: LONG,
+        span_id: id(number),
+        parent_span_id: (number > 1).then(|| id(number.saturating_sub(40).max(1))),
+        name: "row".into(),
+        start: UnixNanos((*NOW - 1_800) * SECOND + number * 1_000),
+        end: UnixNanos((*NOW - 1_790) * SECOND),
+        attributes: vec![Attribute::new("text", text.clone())],
+        resource: resource.clone(),
+        ..Span::default()
+    };
+    (1..=20_000).map(span).collect()
+}
