@@ -16,9 +16,6 @@ use common::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Parts that a range of time has.
-const PARTS: u64 = 50;
-
 /// Calls that are looked for at once.
 const MOST_CALLS: usize = 200;
 
@@ -30,18 +27,19 @@ pub(super) struct SlowSpan {
     pub(super) nanos: i64,
 }
 
-/// The slowest spans of the time before `end`, with the labels of their series.
+/// The slowest spans of each of so many parts of the time before `end`, with the labels of their series.
 pub(super) async fn slowest(
     session: &mut PromqlSession,
     selection: Selection,
     (end, width): (UnixNanos, u64),
+    parts: u64,
 ) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
-    let part = (width / PARTS).max(1);
+    let part = (width / parts).max(1);
     let selection = Selection {
         windows: Windows {
-            first_end: UnixNanos(end.0.saturating_sub(part * (PARTS - 1))),
+            first_end: UnixNanos(end.0.saturating_sub(part * (parts - 1))),
             step: part,
-            count: PARTS as usize,
+            count: parts as usize,
             width: part,
         },
         scale: Scale::Latest,
@@ -83,7 +81,7 @@ async fn slowest_calls(session: &mut PromqlSession, selection: Selection) -> Res
     let windows = selection.windows;
     let needs_failure = selection.metric.number == Number::Failures;
     let whole = Selection {
-        windows: Windows::one(UnixNanos(windows.range().end.0 + 1), windows.width * PARTS),
+        windows: Windows::one(UnixNanos(windows.range().end.0 + 1), windows.width * windows.count as u64),
         ..selection.clone()
     };
     let prepared = with_times(session.prepare(selection).await?);

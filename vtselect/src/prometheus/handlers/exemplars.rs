@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Parts of the time range, each of which has an exemplar of each series.
+const PARTS: u64 = 50;
+
 /// The slowest spans of the time range that a query's selectors name, by series.
 pub(in super::super) async fn exemplars(
     State(api): State<Arc<PrometheusApi>>,
@@ -45,7 +48,7 @@ pub(in super::super) async fn exemplars(
             ..selection
         };
         let width = end.0.saturating_sub(start.0);
-        for (labels, span) in slowest(&mut session, selection, (end, width)).await? {
+        for (labels, span) in slowest(&mut asking, selection, (end, width), PARTS).await? {
             let value = span.nanos as f64 / unit;
             let spans = found.entry(labels).or_default();
             // Two metrics of a query often have the same spans: the sum and the count that a mean is made of.

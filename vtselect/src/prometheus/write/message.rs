@@ -20,6 +20,19 @@ pub(super) struct TimeSeries {
     pub(super) labels: Vec<Label>,
     #[prost(message, repeated, tag = "2")]
     pub(super) samples: Vec<Sample>,
+    #[prost(message, repeated, tag = "3")]
+    pub(super) exemplars: Vec<Exemplar>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Exemplar {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) labels: Vec<Label>,
+    #[prost(double, tag = "2")]
+    pub(super) value: f64,
+    /// In milliseconds
+    #[prost(int64, tag = "3")]
+    pub(super) timestamp: i64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -55,6 +68,7 @@ pub(super) fn series(name: &str, own: &Labels, more: &BTreeMap<String, String>, 
     TimeSeries {
         labels: labels.collect(),
         samples,
+        exemplars: Vec::new(),
     }
 }
 

@@ -5,6 +5,7 @@
 //! writes at a time (`turns`).
 
 mod config;
+mod exemplars;
 mod gauges;
 mod message;
 mod queue;

@@ -1,6 +1,7 @@
 //! The file that names what is written, in TOML.
 
 use crate::prometheus::lower::{Steps, lower};
+use crate::prometheus::metric::Family;
 use crate::prometheus::read::read;
 use axum::http::{HeaderName, HeaderValue};
 use common::ids::TenantId;
@@ -39,6 +40,9 @@ pub(super) struct Rule {
     /// Numbers are added up, as `rate()` wants them
     #[serde(default)]
     pub(super) counter: bool,
+    /// Each series names the trace of its slowest span
+    #[serde(default)]
+    pub(super) exemplars: bool,
 }
 
 /// # Errors
@@ -91,7 +95,11 @@ impl FromStr for Rules {
         };
         for rule in &rules.rules {
             let query = read(&rule.query(lookback)).map_err(|error| format!("{}: {error}", rule.name))?;
-            lower(&query, steps).map_err(|error| format!("{}: {error}", rule.name))?;
+            let program = lower(&query, steps).map_err(|error| format!("{}: {error}", rule.name))?;
+            let is_of_spans = matches!(program.selections.as_slice(), [only] if only.metric.of != Family::Resources);
+            if rule.exemplars && !is_of_spans {
+                return Err(format!("{}: exemplars need a query with one selector, of spans or calls", rule.name));
+            }
             if query.value_type() != ValueType::Vector {
                 return Err(format!("{}: the query has to give series, not a number", rule.name));
             }
@@ -128,6 +136,8 @@ impl Default for Rules {
             name: name.to_owned(),
             query: format!("sum by ({labels}) (increase({name}[$interval]))"),
             counter: true,
+            // The time that a call took is that of its server.
+            exemplars: name.ends_with("_latency_bucket") || name.ends_with("_server_seconds_bucket"),
         };
         let (spans, calls) = (
             "service, span_name, span_kind, status_code",

@@ -1,5 +1,6 @@
 //! Intervals that are computed, kept, sent and taken.
 
+mod graph;
 mod turns;
 
 use super::message::{WriteRequest, bodies};
@@ -53,11 +54,15 @@ async fn api_since(first: i64, minutes: u8) -> Arc<PrometheusApi> {
         }
     };
     let spans: Vec<Span> = (0..minutes).map(span).collect();
+    api_of(&spans).await
+}
+
+async fn api_of(spans: &[Span]) -> Arc<PrometheusApi> {
     let store = MemoryStore::new();
     let batch = BatchWrite {
         tenant: TenantId::default(),
         request_id: RequestId(1),
-        otlp: protobuf(by_origin(&spans)).into(),
+        otlp: protobuf(by_origin(spans)).into(),
     };
     store.write(batch).await.unwrap();
     let pool = Arc::new(WorkPool::new("test", 1).unwrap());

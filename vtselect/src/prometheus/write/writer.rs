@@ -1,15 +1,19 @@
 //! Computes intervals, one after the other, each once it is old enough.
 
 use super::config::RemoteWriteConfig;
+use super::exemplars;
 use super::gauges::Gauges;
-use super::message::{bodies, series};
+use super::message::{Exemplar, TimeSeries, bodies, series};
 use super::queue::{Queue, replace};
 use super::rules::{Rule, Rules};
 use super::totals::{Totals, first_begin};
 use super::turns::Turns;
 use crate::prometheus::PrometheusApi;
 use crate::prometheus::compute::Value;
+use crate::prometheus::error::ApiError;
 use crate::prometheus::label::Labels;
+use crate::prometheus::node::Program;
+use crate::prometheus::slowest::slowest;
 use crate::prometheus::lower::{Steps, lower};
 use crate::prometheus::read::read;
 use crate::prometheus::session::PromqlSession;
@@ -18,6 +22,7 @@ use common::reload::Reloaded;
 use common::running::Caller;
 use common::time::UnixNanos;
 use metrics::counter;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -156,12 +161,15 @@ impl Writer {
         let (mut all, mut totals, mut gauges) = (Vec::new(), self.totals.clone(), Gauges::default());
         for rule in &self.rules.rules {
             let found = self.compute(rule, end, self.interval).await?;
+            let mut exemplars = self.exemplars(rule, end, &found).await;
             let samples = match rule.counter {
                 true => totals.add(&rule.name, found, (end, interval)),
                 false => gauges.add(&rule.name, found, end),
             };
-            let written = samples.into_iter();
-            all.extend(written.map(|(labels, samples)| series(&rule.name, &labels, &self.rules.labels, samples)));
+            all.extend(samples.into_iter().map(|(labels, samples)| TimeSeries {
+                exemplars: exemplars.remove(&labels).into_iter().collect(),
+                ..series(&rule.name, &labels, &self.rules.labels, samples)
+            }));
         }
         let ended = self.gauges.ended(&gauges, end);
         all.extend(ended.map(|(name, labels, mark)| series(name, labels, &self.rules.labels, mark)));
@@ -201,9 +209,29 @@ impl Writer {
         Ok(gauges)
     }
 
-    /// The values of a rule for the time before `end`.
-    async fn compute(&self, rule: &Rule, end: i64, interval: Duration) -> Result<Vec<(Labels, f64)>, String> {
-        let of_rule = |error: &dyn std::fmt::Display| format!("{}: {error}", rule.name);
+    /// The exemplars of the series that a rule has found, if it wants any. Samples do not wait for those that cannot be had.
+    async fn exemplars(&self, rule: &Rule, end: i64, found: &[(Labels, f64)]) -> BTreeMap<Labels, Exemplar> {
+        if !rule.exemplars || found.is_empty() {
+            return BTreeMap::new();
+        }
+        let exemplars = async {
+            let (mut asking, mut program, _) = self.begin(rule, end, self.interval).await?;
+            let selection = program.selections.pop().ok_or_else(ApiError::unexpected)?;
+            let unit = selection.unit().map_or(1e9, |unit| unit.nanos);
+            let window = (selection.windows.first_end, selection.windows.width);
+            let spans = slowest(&mut asking, selection, window, 1).await?;
+            asking.end();
+            Ok(exemplars::by_series(found.iter().map(|(labels, _)| labels), spans, unit))
+        };
+        exemplars.await.unwrap_or_else(|error: ApiError| {
+            counter!("vt_remote_write_errors_total").increment(1);
+            tracing::warn!(%error, series = rule.name, "an interval is written without exemplars");
+            BTreeMap::new()
+        })
+    }
+
+    /// Begins the query of a rule for the time before `end`.
+    async fn begin(&self, rule: &Rule, end: i64, interval: Duration) -> Result<(Asking, Program, Steps), ApiError> {
         let steps = Steps {
             first: UnixNanos::from_millis(end.cast_unsigned()),
             step: 1,
@@ -211,19 +239,25 @@ impl Writer {
             lookback: interval,
         };
         let text = rule.query(interval);
-        let asked = QueryRequest {
+        let program = lower(&read(&text)?, steps)?;
+        let asked = Asked {
             by: Caller::default(),
-            text: text.clone(),
-            kind: AnswerKind::Numbers,
+            text,
+            reading: Reading::Numbers,
             // What is written stays.
             partial: Some(false),
         };
+        Ok((Asking::new(&self.api, self.rules.tenant, None, asked).await?, program, steps))
+    }
+
+    /// The values of a rule for the time before `end`.
+    async fn compute(&self, rule: &Rule, end: i64, interval: Duration) -> Result<Vec<(Labels, f64)>, String> {
+        let of_rule = |error: &dyn std::fmt::Display| format!("{}: {error}", rule.name);
         let answer = async {
-            let program = lower(&read(&text)?, steps)?;
-            let mut session = PromqlSession::new(&self.api, self.rules.tenant, None, asked).await?;
-            let value = session.compute(program, steps).await?;
-            session.end();
-            Ok::<_, crate::prometheus::error::ApiError>(value)
+            let (mut asking, program, steps) = self.begin(rule, end, interval).await?;
+            let value = asking.compute(program, steps).await?;
+            asking.end();
+            Ok::<_, ApiError>(value)
         };
         let series = match answer.await.map_err(|error| of_rule(&error))? {
             Value::Vector(series) => series,
