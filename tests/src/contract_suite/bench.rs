@@ -1,6 +1,12 @@
 //! A store in one of its states, with short ways to write and ask.
 
 use super::store::Store;
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use common::schedule::WorkPool;
+use serde_json::Value;
+use tower::ServiceExt as _;
+use vtselect::{SelectConfig, http_router};
 use bytes::Bytes;
 use common::contract::{BatchWrite, QueryContext, QueryError, WriteError, collect};
 use common::ids::{RequestId, TenantId, TraceId};
@@ -88,10 +94,20 @@ impl Bench {
     }
 
     /// What has to happen before a query.
-    pub async fn settle_if_due(&self) {
+    async fn settle_if_due(&self) {
         if self.mode == Mode::OneBlock && self.unsettled.swap(false, Ordering::Relaxed) {
             self.store.settle().await;
         }
+    }
+
+    /// What the query APIs answer out of the store, for the default tenant.
+    pub async fn get(&self, path: &str) -> Value {
+        self.settle_if_due().await;
+        let pool = Arc::new(WorkPool::new("bench", 1).unwrap());
+        let router = http_router(&SelectConfig::default(), self.store.source.clone(), pool, None);
+        let response = router.oneshot(Request::get(path).body(Body::empty()).unwrap()).await;
+        let body = to_bytes(response.unwrap().into_body(), usize::MAX).await.unwrap();
+        serde_json::from_slice(&body).unwrap_or_else(|_| panic!("{path}: {body:?}"))
     }
 
     pub async fn try_ask(&self, plan: Plan, context: QueryContext) -> Result<Answer, QueryError> {

@@ -2,18 +2,11 @@
 
 use super::bench::Bench;
 use super::spans::{SECOND, attr, noon, service, span, span_id};
-use axum::Router;
-use axum::body::{Body, to_bytes};
-use axum::http::Request;
 use common::ids::TenantId;
-use common::schedule::WorkPool;
 use common::span::{Link, Span, SpanKind, StatusCode};
 use common::time::NANOS_PER_DAY;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use tower::ServiceExt as _;
-use vtselect::{SelectConfig, http_router};
 
 /// Numbers of calls by `client>server`.
 type Calls = BTreeMap<String, u64>;
@@ -113,11 +106,8 @@ fn calls<const N: usize>(calls: [(&str, u64); N]) -> Calls {
 }
 
 /// The calls in the list of an answer. `at` has the places of that list, and in its items of client, server and number.
-async fn ask(router: &Router, path: &str, at: [&str; 4]) -> Calls {
-    let request = Request::get(path).body(Body::empty()).unwrap();
-    let response = router.clone().oneshot(request).await.unwrap();
-    let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-    let answer: Value = serde_json::from_slice(&body).unwrap_or_else(|_| panic!("{path}: {body:?}"));
+async fn ask(bench: &Bench, path: &str, at: [&str; 4]) -> Calls {
+    let answer = bench.get(path).await;
     let items = answer.pointer(at[0]).and_then(Value::as_array);
     let call = |item: &Value| {
         let text = |at: &str| item.pointer(at).unwrap().to_string().replace('"', "");
@@ -133,9 +123,6 @@ pub async fn all_apis_know_messages_by_links(bench: &Bench) {
             bench.write_as(TenantId::default(), half).await;
         }
     }
-    bench.settle_if_due().await;
-    let pool = Arc::new(WorkPool::new("messages", 1).unwrap());
-    let router = http_router(&SelectConfig::default(), bench.store.source.clone(), pool, None);
     let end = noon() / SECOND + 60;
     let mut all = calls(BETWEEN_SERVICES);
 
@@ -147,17 +134,17 @@ pub async fn all_apis_know_messages_by_links(bench: &Bench) {
         (format!("/select/jaeger/api/{v3}"), "/dependencies"),
         (format!("/select/zipkin/api/v2/{dependencies}"), ""),
     ] {
-        assert_eq!(ask(&router, &path, of_jaeger(list)).await, all, "{path}");
+        assert_eq!(ask(bench, &path, of_jaeger(list)).await, all, "{path}");
     }
 
     all.insert("user>unlinked".to_owned(), 1);
     let map = format!("/select/logsql/calls?query=*&start={}&end={end}", end - 3600);
-    assert_eq!(ask(&router, &map, ["/calls", "/client", "/server", "/calls"]).await, all);
+    assert_eq!(ask(bench, &map, ["/calls", "/client", "/server", "/calls"]).await, all);
     let promql = async |selector: &str| {
         let query = format!("sum by (client, server) (increase(traces_service_graph_request_{selector}[1h])) > 0");
         let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
         let path = format!("/select/prometheus/api/v1/query?time={end}&query={query}");
-        ask(&router, &path, ["/data/result", "/metric/client", "/metric/server", "/value/1"]).await
+        ask(bench, &path, ["/data/result", "/metric/client", "/metric/server", "/value/1"]).await
     };
     assert_eq!(promql("total").await, all);
     let by_queues = r#"server_seconds_bucket{le="0.1", connection_type="messaging_system"}"#;

@@ -16,6 +16,7 @@ mod dedup;
 mod differential;
 mod limits;
 mod messages;
+mod pages;
 mod random;
 mod ranking;
 mod round_trip;
@@ -85,6 +86,7 @@ const CASES: &[Case] = &cases![
     calls::the_service_graph,
     calls::edges_over_batches_and_ranges,
     messages::all_apis_know_messages_by_links,
+    pages::have_each_span_and_trace_once,
     limits::an_undecodable_message_is_refused_whole,
     limits::a_cancelled_query_ends,
     limits::an_empty_message_is_accepted,

@@ -16,6 +16,8 @@ struct Search {
     without_service_name: bool,
     same_span_conjunction: bool,
     filter: Filter,
+    paginated: bool,
+    span_search: bool,
 }
 
 #[derive(Serialize)]
@@ -24,7 +26,7 @@ struct Filter {
     operators: Vec<String>,
 }
 
-/// `GET /api/v3/capabilities`: what `GetCapabilities` answers. Fields that are missing say that something is not possible.
+/// `GET /api/v3/capabilities`: what `GetCapabilities` answers, and what only HTTP has. Fields that are missing say that something is not possible.
 pub(super) async fn capabilities() -> Result<Response, Failed> {
     let search = known().search.unwrap_or_default();
     let filter = search.filter.unwrap_or_default();
@@ -35,6 +37,8 @@ pub(super) async fn capabilities() -> Result<Response, Failed> {
             levels: filter.levels,
             operators: filter.operators,
         },
+        paginated: true,
+        span_search: true,
     };
     success(&Capabilities { search }, false)
 }

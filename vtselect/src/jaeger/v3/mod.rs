@@ -7,7 +7,9 @@ mod answer;
 mod capabilities;
 mod catalogue;
 mod dependencies;
+mod page;
 mod params;
+mod spans;
 mod summaries;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,7 @@ pub(super) fn routes() -> Router<Arc<JaegerApi>> {
         .route("/api/v3/services", get(catalogue::services))
         .route("/api/v3/operations", get(catalogue::operations))
         .route("/api/v3/dependencies", get(dependencies::dependencies))
+        .route("/api/v3/spans", get(spans::spans))
         .route("/api/v3/traces", get(traces::search))
         .route("/api/v3/traces/{trace_id}", get(traces::trace))
         .route("/api/v3/trace-summaries", get(summaries::summaries))

@@ -4,6 +4,7 @@ use super::super::envelope::ApiError;
 use super::super::grpc::message::expression::Call as FilterExpression;
 use super::super::params::{go_bool, text_map};
 use super::super::search::{Conditions, DEFAULT_LIMIT};
+use super::page::Page;
 use crate::go::duration;
 use crate::http::Params;
 use common::ids::TenantId;
@@ -23,20 +24,17 @@ const END: Names = &["endTime", "end_time"];
 const MIN_DURATION: Names = &["query.durationMin", "query.duration_min"];
 const MAX_DURATION: Names = &["query.durationMax", "query.duration_max"];
 const LIMIT: Names = &["query.searchDepth", "query.search_depth", "query.num_traces"];
-/// What some storages of Jaeger can do besides.
-const UNKNOWN: [&str; 4] = [
-    "query.pagination.pageSize",
-    "query.pagination.page_size",
-    "query.pagination.pageToken",
-    "query.pagination.page_token",
-];
+const PAGE_SIZE: Names = &["query.pagination.pageSize", "query.pagination.page_size"];
+const PAGE_TOKEN: Names = &["query.pagination.pageToken", "query.pagination.page_token"];
 
 /// Which traces are wanted.
 #[derive(Debug)]
 pub(super) struct Search {
     range: TimeRange,
     filter: Filter,
+    /// Of a page, if one is asked for
     pub(super) limit: usize,
+    pub(super) page: Option<Page>,
     /// As stored, without adjustments
     pub(super) raw: bool,
 }
@@ -54,9 +52,6 @@ impl Search {
 
 /// The parameters of searches, `query.*`.
 pub(super) fn search(params: &Params, max_traces: usize) -> Result<Search, ApiError> {
-    if let Some(name) = UNKNOWN.iter().find(|name| params.get(name).is_some()) {
-        return Err(ApiError::bad_request(format!("parameter {name} is not supported")));
-    }
     let conditions = Conditions {
         service: text(params, &["query.serviceName", "query.service_name"]),
         operation: text(params, &["query.operationName", "query.operation_name"]),
@@ -68,10 +63,17 @@ pub(super) fn search(params: &Params, max_traces: usize) -> Result<Search, ApiEr
         return Err(malformed("query.durationMax", "it is less than query.durationMin"));
     }
     let filter = read(params, &["query.filter"], expression)?;
+    let size = read(params, PAGE_SIZE, |text| limit(text, max_traces))?;
+    let after = read(params, PAGE_TOKEN, str::parse)?;
+    let depth = read(params, LIMIT, |text| limit(text, max_traces))?;
+    if size.and(depth).is_some() {
+        return Err(malformed("query.searchDepth", "a page has a size in its place"));
+    }
     Ok(Search {
         range: range(params, FIRST_START, LAST_START)?,
         filter: conditions.filter_or(filter.as_ref())?,
-        limit: read(params, LIMIT, |text| limit(text, max_traces))?.unwrap_or(DEFAULT_LIMIT.min(max_traces)),
+        limit: size.or(depth).unwrap_or(DEFAULT_LIMIT.min(max_traces)),
+        page: (size.is_some() || after.is_some()).then_some(Page { after }),
         raw: read(params, &["query.rawTraces", "query.raw_traces"], boolean)?.unwrap_or_default(),
     })
 }
@@ -247,14 +249,9 @@ mod tests {
                 "query.attributes=%7B%22a%22:1%7D",
                 "malformed parameter query.attributes",
             ),
-            (
-                "query.pagination.pageSize=5",
-                "parameter query.pagination.pageSize is not supported",
-            ),
-            (
-                "query.pagination.page_size=5",
-                "parameter query.pagination.page_size is not supported",
-            ),
+            ("query.pagination.pageSize=501", "501 is above --search.maxTraces"),
+            ("query.pagination.page_size=5&query.searchDepth=5", "a page has a size"),
+            ("query.pagination.pageToken=1_2", "expected the nextPageToken"),
             ("query.filter=%7B%22up%22:1%7D", "malformed parameter query.filter"),
         ] {
             let error = read_search(query).unwrap_err();

@@ -5,19 +5,23 @@ use super::super::envelope::ApiError;
 use super::super::handlers::Call;
 use super::super::service::shown;
 use super::answer::{Failed, success};
+use super::page::Position;
 use super::params;
 use axum::extract::State;
 use axum::response::Response;
-use common::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
-use common::query::{Answer, Order, Shape};
+use common::query::traces::{Aggregate, Choice, Scalar, SpanCounts, Stage, SummariesQuery, TraceSummary};
+use common::query::{Answer, Column, Comparison, Expr, Filter, Order, Plan, Predicate, Shape, SpanField};
 use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Summaries<'s> {
     summaries: Vec<Summary<'s>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_page_token: Option<String>,
 }
 
 /// As protobuf has it in JSON: zeros and empty texts are left out.
@@ -61,8 +65,14 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub(super) async fn summaries(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, Failed> {
     let tenant = call.tenant()?;
     let search = params::search(&call.params, api.max_traces)?;
-    let query = SummariesQuery::new(search.limit, Order::Newest, 0, Vec::new());
-    let whole = call.ask(&api, search.plan(tenant, Shape::Summaries(query))).await?;
+    let (limit, page) = (search.limit, search.page);
+    // One more tells whether there is another page.
+    let query = SummariesQuery::new(limit + usize::from(page.is_some()), Order::Newest, 0, Vec::new());
+    let mut plan = search.plan(tenant, Shape::Summaries(query));
+    if let Some(after) = page.and_then(|page| page.after) {
+        go_on_after(&mut plan, after);
+    }
+    let whole = call.ask(&api, plan).await?;
     let found = match &whole.answer {
         Answer::Summaries { found, .. } => found.as_slice(),
         _ => &[],
@@ -71,8 +81,31 @@ pub(super) async fn summaries(State(api): State<Arc<JaegerApi>>, call: Call) -> 
         // Whether there are any is not known, and the UI would say that there are none.
         return Err(ApiError::trace_not_reached().into());
     }
-    let summaries = found.iter().map(Summary::of).collect();
-    success(&Summaries { summaries }, whole.partial)
+    let last = found.get(limit.saturating_sub(1)).filter(|_| found.len() > limit);
+    let answer = Summaries {
+        summaries: found.iter().take(limit).map(Summary::of).collect(),
+        next_page_token: last.map(|last| Position::of_trace(last.rank, last.trace_id).to_string()),
+    };
+    success(&answer, whole.partial)
+}
+
+/// Leaves out the traces of earlier pages. An earlier end would not do: they would be found again by their older spans.
+fn go_on_after(plan: &mut Plan, after: Position) {
+    let starts = |min: i128, max: i128| Filter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max });
+    let (start, id) = (i128::from(after.start()), Expr::Value(after.trace.to_string().into()));
+    let higher_id = Filter::compare(Column::Field(SpanField::TraceId), Comparison::Greater, id);
+    let behind = Filter::any(vec![starts(0, start - 1), starts(start, start).and(higher_id)]);
+    let count = || Scalar::Aggregate(Aggregate::Count, "count".into());
+    if let Shape::Summaries(query) = &mut plan.shape {
+        query.stages.push(Stage::Where {
+            left: Scalar::Of(Box::new((vec![Stage::Choose(Choice::Spans(behind))], count()))),
+            how: Comparison::Equal,
+            right: count(),
+        });
+    }
+    // Spans behind the time range gave no trace its place.
+    plan.filter = plan.filter.clone().and(starts(0, plan.range.end.0.into()));
+    plan.range.end.0 = plan.range.end.0.min(after.start());
 }
 
 impl<'s> Summary<'s> {

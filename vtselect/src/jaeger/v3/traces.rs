@@ -15,6 +15,10 @@ use std::sync::Arc;
 pub(super) async fn search(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, Failed> {
     let tenant = call.tenant()?;
     let search = params::search(&call.params, api.max_traces)?;
+    if search.page.is_some() {
+        let why = "this answer has no place for a token: /api/v3/trace-summaries and /api/v3/spans have pages";
+        return Err(params::malformed("query.pagination", why).into());
+    }
     let form = Form::otlp(&api, search.raw);
     let shape = Shape::Search {
         limit: search.limit,
