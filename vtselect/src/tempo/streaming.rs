@@ -10,7 +10,7 @@ use super::message::{
     SearchTagValuesRequest, SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsRequest, SearchTagsResponse,
     SearchTagsV2Response,
 };
-use super::metrics;
+use super::metrics::{self, InPieces};
 use super::request::Call;
 use super::searching::{Answering, Searching};
 use super::segments;
@@ -127,8 +127,10 @@ impl service::StreamingQuerier for StreamingQuerier {
                 of.instant.map(|instant| instant.to_string()).unwrap_or_default(),
             ),
         ];
-        let (api, call) = (self.0.clone(), Call::of_grpc(&request, "MetricsQueryRange", &params)?);
-        Ok(several(async move { metrics::query_range(&api, &call).await }))
+        let call = Call::of_grpc(&request, "MetricsQueryRange", &params)?;
+        let pieces = stream::try_unfold(InPieces::begin(&self.0, &call).await?, InPieces::next);
+        let messages = pieces.map_ok(|messages| stream::iter(messages.into_iter().map(Ok)));
+        Ok(Response::new(messages.map_err(Status::from).try_flatten().boxed()))
     }
 
     async fn metrics_query_instant(
@@ -150,15 +152,6 @@ impl service::StreamingQuerier for StreamingQuerier {
 fn once<T: 'static>(answer: impl Future<Output = Result<T, ApiError>> + Send + 'static) -> Response<Answers<T>> {
     let answer = async { answer.await.map_err(Status::from) };
     Response::new(stream::once(answer).boxed())
-}
-
-/// A stream of the messages of one answer, which is made once somebody takes the first.
-fn several<T: Send + 'static>(
-    answer: impl Future<Output = Result<Vec<T>, ApiError>> + Send + 'static,
-) -> Response<Answers<T>> {
-    let answer = async { answer.await.map_err(Status::from) };
-    let messages = stream::once(answer).map_ok(|messages| stream::iter(messages.into_iter().map(Ok)));
-    Response::new(messages.try_flatten().boxed())
 }
 
 fn tags(request: &Request<SearchTagsRequest>, method: &str) -> Result<Call, ApiError> {

@@ -18,18 +18,19 @@ use super::function_answer::FunctionAnswer;
 use super::request::{QueryKind, Request};
 use super::series::{self, Label, LabelValue, Series, keep_largest, total};
 use common::contract::{QueryContext, QueryError};
+use common::ids::TenantId;
 use common::query::ScanStats;
 use common::schedule::give_way;
 
 /// An answered query.
 pub(super) struct Answered {
-    series: Vec<Series>,
-    intervals: Intervals,
-    stats: ScanStats,
+    pub(super) series: Vec<Series>,
+    pub(super) intervals: Intervals,
+    pub(super) stats: ScanStats,
     /// Series were left out
-    is_cut: bool,
+    pub(super) is_cut: bool,
     /// Something could not be reached
-    partial: bool,
+    pub(super) partial: bool,
     query: QueryContext,
 }
 
@@ -44,7 +45,14 @@ pub(super) async fn answered<T: Send + 'static>(
     call: &Call,
     kind: QueryKind,
     make: impl FnOnce(Answered) -> Result<T, QueryError> + Send + 'static,
-) -> Result<(T, TempoSession), ApiError> {
+) -> Result<(T, Asking), ApiError> {
+    let (request, asking) = begin(api, call, kind).await?;
+    let made = computed(&asking, call.tenant, request, make).await?;
+    Ok((made, asking))
+}
+
+/// Waits for a call's turn, and looks up what its query says of links.
+pub(super) async fn begin(api: &TempoApi, call: &Call, kind: QueryKind) -> Result<(Request, Asking), ApiError> {
     let request = Request::new(call, kind)?;
     let asking = call.begin_counting(api).await?;
     let query = Query {
@@ -55,10 +63,20 @@ pub(super) async fn answered<T: Send + 'static>(
     let Body::Metrics(metrics) = resolved.body else {
         return Err(ApiError::unexpected());
     };
-    let (answers, stats) = FunctionAnswer::ask_all(&asking, call.tenant, &metrics, &request).await?;
+    Ok((Request { metrics, ..request }, asking))
+}
+
+/// Has a request answered, and `make` the answer.
+pub(super) async fn computed<T: Send + 'static>(
+    asking: &Asking,
+    tenant: TenantId,
+    request: Request,
+    make: impl FnOnce(Answered) -> Result<T, QueryError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let (answers, stats) = FunctionAnswer::ask_all(asking, tenant, &request.metrics, &request).await?;
     let (partial, query) = (asking.is_partial(), asking.context().clone());
     let compute = move || {
-        let (series, is_cut) = series_of(&metrics, answers, request.max_series, &query)?;
+        let (series, is_cut) = series_of(&request.metrics, answers, request.max_series, &query)?;
         make(Answered {
             series,
             intervals: request.intervals,
@@ -68,8 +86,7 @@ pub(super) async fn answered<T: Send + 'static>(
             query,
         })
     };
-    let made = asking.work(compute).await?;
-    Ok((made, asking))
+    Ok(asking.work(compute).await?)
 }
 
 /// The series of a query, and whether some were left out.

@@ -82,6 +82,23 @@ impl Intervals {
         Ok(intervals)
     }
 
+    /// The same in pieces, the oldest first. Each is half as long as the one before, but for the last.
+    pub fn in_halves(self, most: usize) -> Vec<Self> {
+        let (mut pieces, mut rest) = (Vec::new(), self);
+        while pieces.len() + 1 < most && rest.len() > 1 {
+            let middle = rest.time(rest.len().div_ceil(2) - 1);
+            pieces.push(Self { end: middle, ..rest });
+            rest.start = middle;
+        }
+        pieces.push(rest);
+        pieces
+    }
+
+    /// These and the ones that begin where they end.
+    pub fn followed_by(self, later: Self) -> Self {
+        Self { end: later.end, ..self }
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         match self.is_instant {

@@ -11,6 +11,7 @@ mod function;
 mod function_answer;
 mod groups;
 mod intervals;
+mod pieces;
 mod quantile;
 mod request;
 mod series;
@@ -19,12 +20,12 @@ mod spans;
 mod tests;
 
 pub use intervals::{Intervals, default_step};
+pub(super) use pieces::InPieces;
 
 use super::TempoApi;
 use super::error::ApiError;
-use super::message::{QueryInstantResponse, QueryRangeResponse};
+use super::message::QueryInstantResponse;
 use super::request::Call;
-use super::segments;
 use super::writing;
 use answer::{Answered, answered};
 use axum::extract::State;
@@ -58,14 +59,6 @@ async fn written<M: Message + Serialize + 'static>(
     };
     let (body, asking) = answered(api, call, kind, write).await?;
     Ok(writing::response(asking, is_protobuf, body))
-}
-
-/// Numbers by interval, in messages that are not too large.
-pub(super) async fn query_range(api: &TempoApi, call: &Call) -> Result<Vec<QueryRangeResponse>, ApiError> {
-    let make = |answered: Answered| answered.into_range().map(segments::of_series);
-    let (messages, asking) = answered(api, call, QueryKind::Range, make).await?;
-    asking.end();
-    Ok(messages)
 }
 
 /// One number for all of the time.

@@ -28,6 +28,7 @@ pub(super) enum QueryKind {
 }
 
 /// A query over time.
+#[derive(Clone)]
 pub(super) struct Request {
     pub(super) metrics: Metrics,
     pub(super) intervals: Intervals,

@@ -1,6 +1,8 @@
 //! Calls over gRPC, and searches that send what they have.
 
 use super::*;
+use crate::tempo::message::QueryRangeResponse;
+use prost::Message as _;
 use tonic::codec::CompressionEncoding;
 
 #[tokio::test]
@@ -88,9 +90,57 @@ async fn many_series_come_in_several_messages() {
     let mut answers = answers.unwrap().into_inner();
     let mut counts = Vec::new();
     while let Some(answer) = answers.message().await.unwrap() {
-        counts.push(answer.series.len());
+        let progress = answer.metrics.unwrap();
+        counts.extend((progress.completed_jobs == progress.total_jobs).then_some(answer.series.len()));
     }
     assert!(counts.len() > 1 && counts.iter().sum::<usize>() == 300, "{counts:?}");
+}
+
+/// All numbers with their labels and times, in order.
+fn samples(answers: &[QueryRangeResponse]) -> Vec<String> {
+    let mut samples = Vec::new();
+    for series in answers.iter().flat_map(|answer| &answer.series) {
+        samples.extend(series.samples.iter().map(|sample| format!("{:?} {sample:?}", series.labels)));
+    }
+    samples.sort();
+    samples
+}
+
+#[tokio::test]
+async fn numbers_are_sent_while_they_are_computed_and_each_once() {
+    let spans = [(1, "shop", 3), (2, "shop", 50), (3, "mail", 20), (4, "bank", 55)];
+    let apis = apis(&spans.map(|(number, service, minutes)| single(number, service, minutes, &[]))).await;
+    let mut client = StreamingQuerierClient::new(apis.grpc.into_router(&Lifecycle::new()).await);
+    let end = UnixNanos::now().0 - 120_000 * MILLI;
+    let start = end - 3_600_000 * MILLI;
+    for (query, pieces, max_series) in [
+        ("{ } | rate() by (resource.service.name)", 4, 0),
+        ("{ } | count_over_time() by (resource.service.name)", 4, 1),
+        ("{ name = \"none\" } | rate()", 4, 0),
+        ("{ } | max_over_time(duration) by (resource.service.name)", 4, 0),
+        ("{ } | quantile_over_time(duration, 0.5, 0.9) by (resource.service.name)", 4, 0),
+        ("{ } | histogram_over_time(duration) by (resource.service.name)", 4, 0),
+        ("{ } | rate() by (resource.service.name) | bottomk(1)", 1, 0),
+    ] {
+        let request = QueryRangeRequest {
+            query: query.to_owned(),
+            start,
+            end,
+            step: 60_000 * MILLI,
+            max_series,
+            ..QueryRangeRequest::default()
+        };
+        let answers = client.metrics_query_range(request).await.unwrap().into_inner();
+        let answers: Vec<QueryRangeResponse> = answers.map(Result::unwrap).collect().await;
+        let done = answers.iter().map(|answer| answer.metrics.as_ref().unwrap().completed_jobs);
+        assert!(done.eq(1..=pieces), "{query}");
+        let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
+        let path = format!("/api/metrics/query_range?q={encoded}&start={start}&end={end}&step=1m&maxSeries={max_series}");
+        let whole = QueryRangeResponse::decode(&*bytes(&apis.http, &path, "application/protobuf").await.1).unwrap();
+        assert_eq!(answers.last().unwrap().status, whole.status, "{query}");
+        assert!(!whole.series.is_empty(), "{query}");
+        assert_eq!(samples(&answers), samples(&[whole]), "{query}");
+    }
 }
 
 #[tokio::test]
