@@ -175,12 +175,12 @@ fn not_reached() -> ApiError {
     ApiError::new(StatusCode::BAD_GATEWAY, message)
 }
 
-fn json(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {
+pub(super) fn json(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {
     let written = serde_json::to_vec(value);
     written.map_err(|error| ApiError::internal(error.to_string()))
 }
 
-fn respond(body: Vec<u8>, is_partial: bool) -> Result<Response, ApiError> {
+pub(super) fn respond(body: Vec<u8>, is_partial: bool) -> Result<Response, ApiError> {
     let response = ([(CONTENT_TYPE, "application/json")], body).into_response();
     Ok(mark_partial(response, is_partial))
 }

@@ -1,4 +1,4 @@
-//! Zipkin's query API, version 2, as Grafana's data source of that name and scripts call it. It translates: parameters to query plans,
+//! Zipkin's query API, version 2, as Grafana's data source of that name, Zipkin's interface and scripts call it. It translates: parameters to query plans,
 //! spans to Zipkin's form.
 //!
 //! Other than in Zipkin, all conditions of a search are on one span, and names are told and found as they were sent.
@@ -8,6 +8,7 @@ mod handlers;
 mod request;
 mod search;
 mod span;
+mod suggestions;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +42,10 @@ impl ZipkinApi {
             .route("/api/v2/traceMany", get(handlers::trace_many))
             .route("/api/v2/trace/{trace_id}", get(handlers::trace))
             .route("/api/v2/dependencies", get(handlers::dependencies))
+            .route("/api/v2/remoteServices", get(suggestions::remote_services))
+            .route("/api/v2/autocompleteKeys", get(suggestions::keys))
+            .route("/api/v2/autocompleteValues", get(suggestions::values_of_key))
+            .route("/config.json", get(suggestions::config))
             .with_state(Arc::new(self))
     }
 }

@@ -3,12 +3,13 @@
 use super::error::ApiError;
 use crate::http::Params;
 use common::ids::{TenantId, TraceId};
+use common::query::graph::PEERS;
 use common::query::{Column, EventField, Filter, Order, Plan, Predicate, Shape, SpanField};
 use common::span::StatusCode;
 use common::time::{TimeRange, UnixNanos};
 
 /// Traces that a search returns where `limit` is not given.
-const DEFAULT_LIMIT: usize = 10;
+pub(super) const DEFAULT_LIMIT: usize = 10;
 /// How far back a search looks where `lookback` is not given: a day in milliseconds.
 const DEFAULT_LOOKBACK: u64 = 86_400_000;
 /// The last nanosecond of a millisecond: `endTs` includes the whole of it.
@@ -19,6 +20,9 @@ pub(super) fn plan(params: &Params, tenant: TenantId, now: UnixNanos, max_traces
     let mut filter = duration(params)?;
     if let Some(service) = params.get("serviceName") {
         filter = filter.and(Filter::text_equals(Column::service(), service));
+    }
+    if let Some(peer) = params.get("remoteServiceName") {
+        filter = filter.and(Filter::any(PEERS.map(|key| Filter::text_equals(Column::span(key), peer)).into()));
     }
     // "all" stands for every name in older clients.
     if let Some(name) = params.get("spanName").filter(|name| *name != "all") {

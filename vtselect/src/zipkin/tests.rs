@@ -118,7 +118,7 @@ fn spans() -> Vec<Span> {
     let failed = Span {
         status_code: StatusCode::ERROR,
         status_message: "boom".into(),
-        attributes: vec![Attribute::new("http.status_code", 500i64)],
+        attributes: vec![Attribute::new("http.status_code", 500i64), Attribute::new("peer.service", "smtp")],
         events: vec![Event {
             name: "retried".into(),
             time: UnixNanos(START),
@@ -167,7 +167,19 @@ async fn names_are_plain_lists() {
     assert_eq!(read("services").await, json!(["mail", "shop"]));
     assert_eq!(read("spans?serviceName=shop").await, json!(["op1", "op3"]));
     assert_eq!(read("spans?serviceName=none").await, json!([]));
-    assert_eq!(get("spans").await.0, 400);
+    let keys = json!(["http.status_code", "peer.service", "service.name", "zone"]);
+    assert_eq!(read("autocompleteKeys").await, keys);
+    for (path, names) in [
+        ("remoteServices?serviceName=mail", json!(["smtp"])),
+        ("remoteServices?serviceName=shop", json!([])),
+        ("autocompleteValues?key=zone", json!(["eu"])),
+        ("autocompleteValues?key=http.status_code", json!(["500"])),
+    ] {
+        assert_eq!(read(&format!("{path}&{WINDOW}")).await, names, "{path}");
+    }
+    for path in ["spans", "remoteServices", "autocompleteValues"] {
+        assert_eq!(get(path).await.0, 400, "{path}");
+    }
 }
 
 #[tokio::test]
@@ -179,6 +191,8 @@ async fn searches_find_traces_by_one_span() {
         ("serviceName=shop&spanName=op3", vec![2]),
         ("serviceName=shop&spanName=all", vec![2, 1]),
         ("serviceName=none", vec![]),
+        ("remoteServiceName=smtp", vec![1]),
+        ("remoteServiceName=none", vec![]),
         ("minDuration=3000", vec![2]),
         ("minDuration=1000&maxDuration=2000", vec![1]),
         ("annotationQuery=error", vec![1]),
