@@ -17,6 +17,7 @@ struct Limits {
     memory: Memory,
     partial_allowed: AtomicBool,
     partial: AtomicBool,
+    estimated: AtomicBool,
     usage: Usage,
     /// What this is a part of: it holds the memory, and ends its parts
     whole: Option<QueryContext>,
@@ -32,6 +33,7 @@ impl Limits {
             memory,
             partial_allowed: AtomicBool::new(false),
             partial: AtomicBool::new(false),
+            estimated: AtomicBool::new(false),
             usage: Usage::default(),
             whole: None,
         }
@@ -173,6 +175,15 @@ impl QueryContext {
     /// Whether what was handed over so far leaves something out; of the whole answer, once it has ended.
     pub fn is_partial(&self) -> bool {
         self.whole().partial.load(Ordering::Acquire)
+    }
+
+    /// Notes that some numbers of the answer are estimated from a sample.
+    pub fn mark_estimated(&self) {
+        self.whole().estimated.store(true, Ordering::Release);
+    }
+
+    pub fn is_estimated(&self) -> bool {
+        self.whole().estimated.load(Ordering::Acquire)
     }
 
     /// What this is a part of in the end.

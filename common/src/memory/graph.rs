@@ -4,8 +4,8 @@ use crate::contract::{QueryContext, QueryError};
 use crate::ids::SpanId;
 use crate::query::eval::first_value;
 use crate::query::graph::{
-    ADDRESS, Call, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER, Side,
-    USER, links_of_messages, separate_sides,
+    ADDRESS, Call, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER, Side, USER,
+    links_of_messages, separate_sides,
 };
 use crate::query::{Column, GroupKey, Groups, KeyValue};
 use crate::span::{Span, SpanKind, StatusCode, Trace};

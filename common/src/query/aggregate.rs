@@ -2,13 +2,13 @@
 //! blocks and nodes.
 
 use super::eval::{ColumnValue, first_value};
-use crate::span::Span;
 use super::groups::{Groups, KeyValue};
 use super::rows::check_column;
 use super::scalar::{Bucket, BucketSize, sampling_threshold};
 use super::states::{Count, End, Extreme, Pick, PickedSpan, Quantile, State, Sum, Uniq};
 use super::{Column, EventField, Filter, SpanField};
 use crate::contract::QueryError;
+use crate::span::Span;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 

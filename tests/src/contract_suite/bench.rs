@@ -3,20 +3,20 @@
 use super::store::Store;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::schedule::WorkPool;
-use serde_json::Value;
-use tower::ServiceExt as _;
-use vtselect::{SelectConfig, http_router};
 use bytes::Bytes;
 use common::contract::{BatchWrite, QueryContext, QueryError, WriteError, collect};
 use common::ids::{RequestId, TenantId, TraceId};
 use common::otlp::encode::protobuf;
 use common::query::{Answer, CatalogueQuery, Filter, Order, Plan, Shape};
+use common::schedule::WorkPool;
 use common::span::{Span, Trace};
 use common::time::TimeRange;
 use common::value::Attribute;
+use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use tower::ServiceExt as _;
+use vtselect::{SelectConfig, http_router};
 
 /// When written spans are moved to where they rest.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

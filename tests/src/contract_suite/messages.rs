@@ -4,7 +4,7 @@ use super::bench::Bench;
 use super::spans::{SECOND, attr, noon, service, span, span_id};
 use common::ids::TenantId;
 use common::span::{Link, Span, SpanKind, StatusCode};
-use common::time::NANOS_PER_DAY;
+use common::time::{NANOS_PER_DAY, UnixNanos};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -52,7 +52,9 @@ fn client(operation: &str, span: Span) -> Span {
 
 /// Producers, and consumers that are named after what they do.
 fn spans() -> [Vec<Span>; 2] {
-    let mut many: Vec<Span> = (100..300).map(|number| producer("shop", number.into(), number)).collect();
+    let mut many: Vec<Span> = (100..300)
+        .map(|number| producer("shop", number.into(), number))
+        .collect();
     let (first, second) = (producer("shop", 1, 1), producer("shop", 1, 2));
     let old = Span {
         status_code: StatusCode::ERROR,
@@ -77,7 +79,10 @@ fn spans() -> [Vec<Span>; 2] {
         consumer("polls", 16, 20, &[]),
         below(20, consumer("polls", 16, 21, &[&first])),
         client("receive", consumer("twice", 17, 22, &[&first])),
-        below(22, consumer("twice", 17, 23, &[&first])),
+        Span {
+            start: UnixNanos(noon() + SECOND),
+            ..below(22, consumer("twice", 17, 23, &[&first]))
+        },
         client("receive", consumer("pulls", 18, 24, &[&first])),
         client("settle", consumer("settles", 19, 25, &[&first])),
         below(2, consumer("pushed", 1, 26, &[&busy])),
@@ -113,7 +118,11 @@ async fn ask(bench: &Bench, path: &str, at: [&str; 4]) -> Calls {
         let text = |at: &str| item.pointer(at).unwrap().to_string().replace('"', "");
         (format!("{}>{}", text(at[1]), text(at[2])), text(at[3]).parse().unwrap())
     };
-    items.unwrap_or_else(|| panic!("{path}: {answer}")).iter().map(call).collect()
+    items
+        .unwrap_or_else(|| panic!("{path}: {answer}"))
+        .iter()
+        .map(call)
+        .collect()
 }
 
 pub async fn all_apis_know_messages_by_links(bench: &Bench) {
@@ -137,6 +146,12 @@ pub async fn all_apis_know_messages_by_links(bench: &Bench) {
         assert_eq!(ask(bench, &path, of_jaeger(list)).await, all, "{path}");
     }
 
+    // What was received by then, and processed later, counts later.
+    let until_noon = format!("/select/jaeger/api/dependencies?endTs={}000", noon() / SECOND);
+    let mut so_far = all.clone();
+    so_far.remove("shop>twice");
+    assert_eq!(ask(bench, &until_noon, of_jaeger("/data")).await, so_far);
+
     all.insert("user>unlinked".to_owned(), 1);
     let map = format!("/select/logsql/calls?query=*&start={}&end={end}", end - 3600);
     assert_eq!(ask(bench, &map, ["/calls", "/client", "/server", "/calls"]).await, all);
@@ -144,7 +159,12 @@ pub async fn all_apis_know_messages_by_links(bench: &Bench) {
         let query = format!("sum by (client, server) (increase(traces_service_graph_request_{selector}[1h])) > 0");
         let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
         let path = format!("/select/prometheus/api/v1/query?time={end}&query={query}");
-        ask(bench, &path, ["/data/result", "/metric/client", "/metric/server", "/value/1"]).await
+        ask(
+            bench,
+            &path,
+            ["/data/result", "/metric/client", "/metric/server", "/value/1"],
+        )
+        .await
     };
     assert_eq!(promql("total").await, all);
     let by_queues = r#"server_seconds_bucket{le="0.1", connection_type="messaging_system"}"#;

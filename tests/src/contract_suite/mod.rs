@@ -16,6 +16,7 @@ mod dedup;
 mod differential;
 mod limits;
 mod messages;
+mod mixture;
 mod pages;
 mod random;
 mod ranking;

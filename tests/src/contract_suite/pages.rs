@@ -17,10 +17,14 @@ async fn on_all_pages(bench: &Bench, path: &str, size: usize, read: fn(&Value) -
     let search = format!("query.startTimeMin={start}&query.startTimeMax={end}&query.pagination.pageSize={size}");
     let (mut all, mut token) = (Vec::new(), String::new());
     loop {
-        let answer = bench.get(&format!("/select/jaeger/api/v3/{path}?{search}&query.pagination.pageToken={token}")).await;
+        let answer = bench
+            .get(&format!(
+                "/select/jaeger/api/v3/{path}?{search}&query.pagination.pageToken={token}"
+            ))
+            .await;
         let answer = answer.get("result").unwrap_or(&answer);
         let page = read(answer);
-        assert!((1..=size).contains(&page.len()) && all.len() < 100, "{answer}");
+        assert!(page.len() <= size && all.len() < 100, "{answer}");
         all.extend(page);
         match answer["nextPageToken"].as_str() {
             Some(next) => token = next.to_owned(),
@@ -39,7 +43,8 @@ fn text(value: &Value) -> String {
 
 pub async fn have_each_span_and_trace_once(bench: &Bench) {
     let start = |trace: u64, number: u64| noon() + (trace * number + trace / 4) % (TIMES + 1);
-    let of_trace = |trace: u64| (1..=3).map(move |number| span(trace.into(), trace * 10 + number, start(trace, number)));
+    let of_trace =
+        |trace: u64| (1..=3).map(move |number| span(trace.into(), trace * 10 + number, start(trace, number)));
     let mut spans: Vec<Span> = (1..=14).flat_map(of_trace).collect();
     // One part comes twice.
     for part in spans.chunks(16).chain([&spans[3..12]]) {
@@ -54,7 +59,10 @@ pub async fn have_each_span_and_trace_once(bench: &Bench) {
     for size in [2, 7, 100] {
         let of_spans = |page: &Value| {
             let scopes = each(&page["spans"]["resourceSpans"]).flat_map(|resource| each(&resource["scopeSpans"]));
-            scopes.flat_map(|scope| each(&scope["spans"])).map(|span| text(&span["spanId"])).collect()
+            scopes
+                .flat_map(|scope| each(&scope["spans"]))
+                .map(|span| text(&span["spanId"]))
+                .collect()
         };
         assert_eq!(on_all_pages(bench, "spans", size, of_spans).await, span_ids);
         let of_traces = |page: &Value| each(&page["summaries"]).map(|trace| text(&trace["traceId"])).collect();

@@ -40,7 +40,11 @@ impl<'c> Sender<'c> {
         let urls = options.insert.iter().cycle().skip(first).take(options.insert.len());
         let rate = options.rate as f64 / options.connections as f64;
         // At a low rate, so many traces at once would make a run last far longer than it shall.
-        let most = if rate > 0.0 { options.batch.max(rate as u64) } else { u64::MAX };
+        let most = if rate > 0.0 {
+            options.batch.max(rate as u64)
+        } else {
+            u64::MAX
+        };
         Self {
             connections: urls.map(|url| Connection::new(options.protocol, url)).collect(),
             // Far apart: connections that came to the same numbers would send the same spans, which are kept once.

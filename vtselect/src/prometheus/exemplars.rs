@@ -81,13 +81,20 @@ async fn slowest_calls(session: &mut PromqlSession, selection: Selection) -> Res
     let windows = selection.windows;
     let needs_failure = selection.metric.number == Number::Failures;
     let whole = Selection {
-        windows: Windows::one(UnixNanos(windows.range().end.0 + 1), windows.width * windows.count as u64),
+        windows: Windows::one(
+            UnixNanos(windows.range().end.0 + 1),
+            windows.width * windows.count as u64,
+        ),
         ..selection.clone()
     };
     let prepared = with_times(session.prepare(selection).await?);
     let times = session.each(prepared, longest).await?;
     let mut slowest: BTreeMap<(Labels, i64), i64> = BTreeMap::new();
     for (labels, (part, nanos, has_failed)) in times {
+        // No key tells the part where there is only one.
+        let part = part
+            .filter(|_| windows.count > 1)
+            .unwrap_or(windows.range().start.0.cast_signed());
         if has_failed || !needs_failure {
             let known = slowest.entry((labels, part)).or_default();
             *known = nanos.max(*known);
@@ -156,7 +163,7 @@ fn key(of: Side, field: SpanField) -> CallKey {
 fn with_times(mut prepared: Prepared) -> Prepared {
     if let Shape::ServiceGraph(graph) = &mut prepared.plan.shape {
         // The part of the time stays the last key.
-        let last = graph.by.len().saturating_sub(1);
+        let last = graph.by.len().saturating_sub(prepared.part_keys);
         let states = [Side::Client, Side::Server].map(|side| key(side, SpanField::StatusCode));
         graph.by.splice(last..last, states);
         graph.functions = vec![CallFunction::Times(Side::Call), CallFunction::Failed];
@@ -165,9 +172,10 @@ fn with_times(mut prepared: Prepared) -> Prepared {
 }
 
 /// The part of the time that a group is of, the nanoseconds of its longest call, and whether its calls failed.
-fn longest(groups: &Groups, group: usize) -> Option<(i64, i64, bool)> {
-    let Some(KeyValue::Int(part)) = groups.key(group).last() else {
-        return None;
+fn longest(groups: &Groups, group: usize) -> Option<(Option<i64>, i64, bool)> {
+    let part = match groups.key(group).last() {
+        Some(KeyValue::Int(part)) => Some(part),
+        _ => None,
     };
     match groups.states_of(group).as_slice() {
         [State::Quantile(times), State::Count(failed)] => Some((part, times.text(1.0).parse().ok()?, failed.get() > 0)),

@@ -58,7 +58,12 @@ impl PromqlSession {
                 return Err(ApiError::unexpected());
             };
             let partial = self.session.is_partial();
-            Ok(Answered { groups, partial })
+            let estimated = self.is_estimated();
+            Ok(Answered {
+                groups,
+                partial,
+                estimated,
+            })
         };
         let context = self.session.context();
         // Who may get an answer in part, or not, asks for itself.
@@ -69,6 +74,9 @@ impl PromqlSession {
         };
         if answer.partial {
             context.mark_partial();
+        }
+        if answer.estimated {
+            context.mark_estimated();
         }
         Ok(answer)
     }
@@ -152,6 +160,11 @@ impl PromqlSession {
         self.session
             .work(move |context| compute(&root, &selected, &steps, context))
             .await
+    }
+
+    /// Whether some numbers so far are estimated from a sample.
+    pub(super) fn is_estimated(&self) -> bool {
+        self.session.context().is_estimated()
     }
 
     /// To be called when all is answered: whether it leaves out what could not be reached.

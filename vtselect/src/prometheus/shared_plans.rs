@@ -18,6 +18,8 @@ pub(super) struct Answered {
     pub(super) groups: Groups,
     /// Something could not be reached and is left out
     pub(super) partial: bool,
+    /// Some numbers are those of a sample
+    pub(super) estimated: bool,
 }
 
 /// A plan that some calls ask.

@@ -1,8 +1,8 @@
 //! The gate of all queries: it gives each request its limits and its turn.
 
+use super::admission::{Admission, Turn};
 use super::messages::WithMessages;
-use super::places::{Places, Turn};
-use super::{AllowPartial, Reading};
+use super::{AllowPartial, AnswerKind, Failure, FailureForm, QuerySession, asked_for_partial};
 use crate::SelectConfig;
 use crate::http::Params;
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};

@@ -22,7 +22,9 @@ pub(super) fn plan(params: &Params, tenant: TenantId, now: UnixNanos, max_traces
         filter = filter.and(Filter::text_equals(Column::service(), service));
     }
     if let Some(peer) = params.get("remoteServiceName") {
-        filter = filter.and(Filter::any(PEERS.map(|key| Filter::text_equals(Column::span(key), peer)).into()));
+        filter = filter.and(Filter::any(
+            PEERS.map(|key| Filter::text_equals(Column::span(key), peer)).into(),
+        ));
     }
     // "all" stands for every name in older clients.
     if let Some(name) = params.get("spanName").filter(|name| *name != "all") {

@@ -9,7 +9,9 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
 use common::query::graph::PEERS;
-use common::query::{AggregateQuery, Answer, AttrLevel, CatalogueQuery, Column, Filter, GroupKey, Plan, Predicate, Shape};
+use common::query::{
+    AggregateQuery, Answer, AttrLevel, CatalogueQuery, Column, Filter, GroupKey, Plan, Predicate, Shape,
+};
 use common::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -31,10 +33,14 @@ pub(super) async fn remote_services(State(api): State<Arc<ZipkinApi>>, call: Cal
 
 /// `GET /api/v2/autocompleteKeys`: the keys of tags. In Zipkin an operator lists them.
 pub(super) async fn keys(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let whole = call.ask(&api, Plan::catalogue(call.tenant, CatalogueQuery::AttributeNames)).await?;
+    let whole = call
+        .ask(&api, Plan::catalogue(call.tenant, CatalogueQuery::AttributeNames))
+        .await?;
     let mut keys = BTreeSet::new();
     if let Answer::AttributeNames(names) = &whole.answer {
-        let of_tags = names.iter().filter(|(level, key)| *level != AttrLevel::Scope && !key.is_empty());
+        let of_tags = names
+            .iter()
+            .filter(|(level, key)| *level != AttrLevel::Scope && !key.is_empty());
         keys.extend(of_tags.map(|(_, key)| &**key));
     }
     respond(json(&keys)?, whole.partial)
@@ -53,20 +59,27 @@ fn required<'c>(call: &'c Call, name: &str) -> Result<&'c str, ApiError> {
 
 /// The texts that some spans have in any of the columns, in the time that a search would cover.
 async fn values(api: &ZipkinApi, call: &Call, spans: Filter, columns: Vec<Column>) -> Result<Response, ApiError> {
-    let exists = columns.iter().map(|column| Filter::Test(column.clone(), Predicate::Exists));
+    let exists = columns
+        .iter()
+        .map(|column| Filter::Test(column.clone(), Predicate::Exists));
     let plan = Plan {
         tenant: call.tenant,
         range: search::range(&call.params, UnixNanos::now())?,
         filter: spans.and(Filter::any(exists.collect())),
         shape: Shape::Aggregate(AggregateQuery {
-            by: columns.into_iter().map(|column| GroupKey { column, bucket: None }).collect(),
+            by: columns
+                .into_iter()
+                .map(|column| GroupKey { column, bucket: None })
+                .collect(),
             functions: Vec::new(),
         }),
     };
     let whole = call.ask(api, plan).await?;
     let mut texts = BTreeSet::new();
     if let Answer::Groups { groups, .. } = &whole.answer {
-        let all = (0..groups.len()).flat_map(|group| groups.key(group)).map(|value| value.text());
+        let all = (0..groups.len())
+            .flat_map(|group| groups.key(group))
+            .map(|value| value.text());
         for text in all.filter(|text| !text.is_empty()) {
             if texts.insert(text) && texts.len() > MOST_VALUES {
                 texts.pop_last();

@@ -118,7 +118,10 @@ fn spans() -> Vec<Span> {
     let failed = Span {
         status_code: StatusCode::ERROR,
         status_message: "boom".into(),
-        attributes: vec![Attribute::new("http.status_code", 500i64), Attribute::new("peer.service", "smtp")],
+        attributes: vec![
+            Attribute::new("http.status_code", 500i64),
+            Attribute::new("peer.service", "smtp"),
+        ],
         events: vec![Event {
             name: "retried".into(),
             time: UnixNanos(START),

@@ -21,7 +21,8 @@ pub fn links_of_messages(span: &Span) -> impl Iterator<Item = &Link> {
 
 /// Holds for all spans that have such links, if these name a span.
 pub fn may_have_links_of_messages() -> Filter {
-    let of_kind = |kind: SpanKind| Filter::Test(Column::Field(SpanField::Kind), Predicate::Is(i64::from(kind.0).into()));
+    let of_kind =
+        |kind: SpanKind| Filter::Test(Column::Field(SpanField::Kind), Predicate::Is(i64::from(kind.0).into()));
     let receives = OPERATIONS.map(|key| Filter::text_equals(Column::span(key), RECEIVE));
     let takes = vec![
         of_kind(SpanKind::CONSUMER),

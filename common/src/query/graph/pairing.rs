@@ -183,6 +183,10 @@ fn caller_of(trace: &[Node], called: &Node) -> Option<(u32, bool)> {
         if node.service != parent.service {
             break;
         }
+        if node.links > 0 && !is_of_another {
+            // It has received the messages that are processed below it.
+            return None;
+        }
         if node.makes_calls() {
             // Else the call is known as one of a database.
             return (!node.is_database).then_some((at, true));

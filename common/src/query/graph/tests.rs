@@ -77,6 +77,7 @@ fn naive(trace: &[Node]) -> Calls {
             .position(|(_, above)| taking(above) || !crossing(node) && crossing(above));
         let caller = match client.filter(|client| end.is_none_or(|end| *client <= end)) {
             Some(client) if above[client].1.is_database => continue,
+            Some(client) if !crossing(node) && above[..=client].iter().any(|(_, above)| above.links > 0) => continue,
             Some(client) => {
                 has_called.push(above[client].0);
                 above[client]

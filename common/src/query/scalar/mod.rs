@@ -21,8 +21,8 @@ pub use number::{
 pub use sampling::{sampling_threshold, spans_per_kept};
 pub use size::parse_size;
 pub use timestamp::{
-    format_iso8601, format_rfc3339, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339, parse_rfc3339_of_url, parse_zone,
-    write_rfc3339,
+    format_iso8601, format_rfc3339, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339, parse_rfc3339_of_url,
+    parse_zone, write_rfc3339,
 };
 
 /// Nanoseconds in a second and in the longer units.

@@ -30,7 +30,9 @@ pub(super) fn filled_in(text: &str) -> String {
         ("$FROM", time(later)),
         ("$UNTIL", time(*NOW)),
     ];
-    values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+    values
+        .iter()
+        .fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 
 pub(super) async fn write_to(sink: &dyn SpanSink) {
@@ -38,12 +40,21 @@ pub(super) async fn write_to(sink: &dyn SpanSink) {
         let (tenant, otlp) = (TenantId::default(), protobuf(by_origin(&spans)));
         let request_id = RequestId::of(tenant, &otlp);
         let otlp = otlp.into();
-        sink.write(BatchWrite { tenant, request_id, otlp }).await.unwrap();
+        sink.write(BatchWrite {
+            tenant,
+            request_id,
+            otlp,
+        })
+        .await
+        .unwrap();
     }
 }
 
 fn resource(attributes: Vec<Attribute>) -> Arc<Resource> {
-    Arc::new(Resource { attributes, ..Resource::default() })
+    Arc::new(Resource {
+        attributes,
+        ..Resource::default()
+    })
 }
 
 fn service(name: impl Into<AttrValue>) -> Arc<Resource> {
@@ -55,8 +66,16 @@ fn id(number: u64) -> SpanId {
 }
 
 fn odd_values() -> Vec<Attribute> {
-    let list = AttrValue::Array(vec![AttrValue::Empty, 1i64.into(), f64::NAN.into(), AttrValue::Array(Vec::new())]);
-    let map = vec![Attribute::new("none", AttrValue::Empty), Attribute::new("", list.clone())];
+    let list = AttrValue::Array(vec![
+        AttrValue::Empty,
+        1i64.into(),
+        f64::NAN.into(),
+        AttrValue::Array(Vec::new()),
+    ]);
+    let map = vec![
+        Attribute::new("none", AttrValue::Empty),
+        Attribute::new("", list.clone()),
+    ];
     vec![
         Attribute::new("none", AttrValue::Empty),
         Attribute::new("nan", f64::NAN),
@@ -86,9 +105,31 @@ fn odd_trace() -> Vec<Span> {
         |span| span.resource = resource(Vec::new()),
         |span| span.resource = service(7i64),
         |span| span.resource = service("a/b \"c\""),
-        |span| span.scope = Arc::new(Scope { attributes: odd_values(), ..Scope::default() }),
-        |span| span.events = vec![Event::default(), Event { attributes: odd_values(), ..Event::default() }],
-        |span| span.links = vec![Link::default(), Link { trace_id: LONG, attributes: odd_values(), ..Link::default() }],
+        |span| {
+            span.scope = Arc::new(Scope {
+                attributes: odd_values(),
+                ..Scope::default()
+            })
+        },
+        |span| {
+            span.events = vec![
+                Event::default(),
+                Event {
+                    attributes: odd_values(),
+                    ..Event::default()
+                },
+            ]
+        },
+        |span| {
+            span.links = vec![
+                Link::default(),
+                Link {
+                    trace_id: LONG,
+                    attributes: odd_values(),
+                    ..Link::default()
+                },
+            ]
+        },
         |span| span.name = "".into(),
         |span| span.kind = SpanKind(6),
         |span| span.kind = SpanKind(-1),

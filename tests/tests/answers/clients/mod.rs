@@ -45,7 +45,11 @@ const READ_OTHERWISE: &[(&str, &[&str])] = &[
     ),
     (
         "the web interface, in a browser in `tests/ui`",
-        &["/select/logsql/calls", "/select/logsql/differences", "/select/logsql/traces"],
+        &[
+            "/select/logsql/calls",
+            "/select/logsql/differences",
+            "/select/logsql/traces",
+        ],
     ),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
     ("people and language models", &["/select/tempo/api/v2/traces/diff"]),
@@ -127,7 +131,11 @@ fn served(http: &Router) -> BTreeSet<String> {
     // What follows are the answers to unknown paths.
     let (routes, _) = text.split_once("fallback_router").unwrap();
     let mut all: BTreeSet<String> = route.captures_iter(routes).map(|found| found[1].to_owned()).collect();
-    let (package, service, call) = (regex(r"package (\S+);"), regex(r"(?s)\nservice (\w+) \{(.*?)\n\}"), regex(r"rpc (\w+)"));
+    let (package, service, call) = (
+        regex(r"package (\S+);"),
+        regex(r"(?s)\nservice (\w+) \{(.*?)\n\}"),
+        regex(r"rpc (\w+)"),
+    );
     for (_, text) in files("../vtselect/proto") {
         let package = &package.captures(&text).unwrap()[1];
         for service in service.captures_iter(&text) {

@@ -28,7 +28,11 @@ pub(super) fn decode(schema: &Schema, message: &Message, mut bytes: &[u8]) -> Re
             (Some(value), _) => value,
             (None, Type::Message(inner)) => decode(schema, inner, content)?,
             (None, Type::Text) => str::from_utf8(content).map_err(|error| error.to_string())?.into(),
-            (None, _) => content.iter().map(|byte| format!("{byte:02x}")).collect::<String>().into(),
+            (None, _) => content
+                .iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect::<String>()
+                .into(),
         };
         match fields.entry(&field.name).or_insert_with(|| Value::Array(Vec::new())) {
             Value::Array(items) if is_list => items.push(value),

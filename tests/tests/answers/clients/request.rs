@@ -59,7 +59,9 @@ impl Question {
         let (path, parameters) = self.target.split_once('?').unwrap_or((&self.target, ""));
         let parameters = parameters.split('&').filter_map(|parameter| parameter.split_once('='));
         let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
-        let parameters: Vec<String> = parameters.map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect();
+        let parameters: Vec<String> = parameters
+            .map(|(name, value)| format!("{}={}", encoded(name), encoded(value)))
+            .collect();
         format!("{path}?{}", parameters.join("&"))
     }
 
@@ -67,12 +69,16 @@ impl Question {
         let (path, body) = self.path_and_body();
         let request = match self.method.as_str() {
             "GET" | "TEXT" => Request::get(self.encoded_target()).body(Body::empty()),
-            "PROTOBUF" => Request::get(self.encoded_target()).header("accept", "application/protobuf").body(Body::empty()),
+            "PROTOBUF" => Request::get(self.encoded_target())
+                .header("accept", "application/protobuf")
+                .body(Body::empty()),
             "POST" => Request::post(path).body(body.to_owned().into()),
             "GRPC" => {
                 let message = protobuf::encode(&serde_json::from_str(body).unwrap());
                 let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
-                Request::post(path).header("content-type", "application/grpc").body(framed.into())
+                Request::post(path)
+                    .header("content-type", "application/grpc")
+                    .body(framed.into())
             }
             other => panic!("{other} is no way to ask"),
         };
@@ -87,15 +93,24 @@ impl Question {
         }
         let mut counts = Counts::new();
         let values = self.values(&body, schema)?;
-        let read = values.iter().try_for_each(|value| schema.check(&self.answer, value, &mut counts));
+        let read = values
+            .iter()
+            .try_for_each(|value| schema.check(&self.answer, value, &mut counts));
         if self.expected == ["refused"] {
-            return read.err().map(drop).ok_or_else(|| "it is read, though the client refuses it".to_owned());
+            return read
+                .err()
+                .map(drop)
+                .ok_or_else(|| "it is read, though the client refuses it".to_owned());
         }
         read?;
         for expected in &self.expected {
             let (name, number) = expected.split_once(['=', '>']).unwrap();
-            let (found, number) = (counts.get(name).copied().unwrap_or(0), number.parse().unwrap());
-            if !(if expected.contains('>') { found > number } else { found == number }) {
+            let (found, number) = (counts.get(name).copied().unwrap_or(0), number.parse::<usize>().unwrap());
+            if !(if expected.contains('>') {
+                found > number
+            } else {
+                found == number
+            }) {
                 return Err(format!("{expected} is expected, and there are {found}"));
             }
         }

@@ -83,7 +83,9 @@ impl Type {
 impl Field {
     fn new(text: &str) -> Self {
         let (name, of) = text.split_once('=').unwrap_or_else(|| panic!("{text} is no field"));
-        let (number, name) = name.split_once('.').map_or((None, name), |(number, name)| (number.parse().ok(), name));
+        let (number, name) = name
+            .split_once('.')
+            .map_or((None, name), |(number, name)| (number.parse().ok(), name));
         Self {
             number,
             name: name.trim_end_matches('?').to_owned(),
@@ -95,7 +97,9 @@ impl Field {
 
 impl Schema {
     pub(super) fn new<'t>(lines: impl Iterator<Item = &'t str>) -> Self {
-        let text: Vec<&str> = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        let text: Vec<&str> = lines
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .collect();
         let definition = |line: &str| {
             if let Some((name, of)) = line.split_once(" = ") {
                 return (name.to_owned(), Type::new(of));
@@ -137,10 +141,17 @@ impl Schema {
             }
             (Type::Either(all), _) => {
                 let faults: Vec<String> = all.iter().map_while(|of| self.check(of, value, counts).err()).collect();
-                return if faults.len() < all.len() { Ok(()) } else { Err(faults.join(", and ")) };
+                return if faults.len() < all.len() {
+                    Ok(())
+                } else {
+                    Err(faults.join(", and "))
+                };
             }
             (Type::List(of, least), Value::Array(items)) => {
-                items.iter().enumerate().try_for_each(|(place, item)| at(&place, of, item))?;
+                items
+                    .iter()
+                    .enumerate()
+                    .try_for_each(|(place, item)| at(&place, of, item))?;
                 items.len() >= *least
             }
             (Type::Tuple(all), Value::Array(items)) => {
@@ -148,9 +159,13 @@ impl Schema {
                 pairs.try_for_each(|(place, (of, item))| at(&place, of, item))?;
                 items.len() == all.len()
             }
-            (Type::Map(of), Value::Object(entries)) => return entries.iter().try_for_each(|(key, value)| at(key, of, value)),
+            (Type::Map(of), Value::Object(entries)) => {
+                return entries.iter().try_for_each(|(key, value)| at(key, of, value));
+            }
             (Type::Message(message), Value::Object(fields)) => return self.check_message(message, fields, counts),
-            (Type::Whole(least, most), Value::Number(number)) => number.as_i128().is_some_and(|n| (*least..=*most).contains(&n)),
+            (Type::Whole(least, most), Value::Number(number)) => {
+                number.as_i128().is_some_and(|n| (*least..=*most).contains(&n))
+            }
             (Type::Pattern(pattern), Value::String(text)) => pattern.is_match(text),
             (Type::Any, _) | (Type::Null, Value::Null) | (Type::Bool, Value::Bool(_)) => true,
             (Type::Number, Value::Number(_)) | (Type::Text, Value::String(_)) => true,
@@ -162,18 +177,34 @@ impl Schema {
         }
     }
 
-    fn check_message<'s>(&'s self, of: &'s Message, given: &Map<String, Value>, counts: &mut Counts<'s>) -> Result<(), String> {
+    fn check_message<'s>(
+        &'s self,
+        of: &'s Message,
+        given: &Map<String, Value>,
+        counts: &mut Counts<'s>,
+    ) -> Result<(), String> {
         let mut known = 0;
-        for Field { name, is_optional, of: type_of, .. } in &of.fields {
+        for Field {
+            name,
+            is_optional,
+            of: type_of,
+            ..
+        } in &of.fields
+        {
             match given.get(name) {
-                Some(value) => self.check(type_of, value, counts).map_err(|why| format!(".{name}{why}"))?,
+                Some(value) => self
+                    .check(type_of, value, counts)
+                    .map_err(|why| format!(".{name}{why}"))?,
                 None if *is_optional || of.is_one_of => continue,
                 None => return Err(format!(".{name} is missing")),
             }
             known += 1;
         }
         match of.is_closed && known < given.len() || of.is_one_of && known != 1 {
-            true => Err(format!(": it cannot have the fields {:?}", given.keys().collect::<Vec<_>>())),
+            true => Err(format!(
+                ": it cannot have the fields {:?}",
+                given.keys().collect::<Vec<_>>()
+            )),
             false => Ok(()),
         }
     }
@@ -181,7 +212,12 @@ impl Schema {
 
 #[test]
 fn what_is_not_of_its_type_is_refused() {
-    let types = ["Id = /a+/", "Item closed: id=Id sizes?=[0..9]+|null", "  pair?=(bool,{text})", "One one-of: a=any b=any"];
+    let types = [
+        "Id = /a+/",
+        "Item closed: id=Id sizes?=[0..9]+|null",
+        "  pair?=(bool,{text})",
+        "One one-of: a=any b=any",
+    ];
     let schema = Schema::new(types.into_iter());
     let check = |of: &str, json: &str| {
         let (of, value) = (Type::new(of), serde_json::from_str(json).unwrap());

@@ -134,7 +134,9 @@ impl Service {
     fn plan(&self, call: &Call, query: &TraceQueryParameters, shape: fn(usize) -> Shape) -> Result<Plan, Status> {
         if query.pagination.is_some() {
             // Whoever asks for pages takes an answer without a next one for all there is.
-            return Err(Status::invalid_argument("pagination is not supported over gRPC: GET /api/v3/trace-summaries has pages"));
+            return Err(Status::invalid_argument(
+                "pagination is not supported over gRPC: GET /api/v3/trace-summaries has pages",
+            ));
         }
         if query.start_time_min.is_none() || query.start_time_max.is_none() {
             return Err(Status::invalid_argument(

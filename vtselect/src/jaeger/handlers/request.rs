@@ -44,7 +44,7 @@ impl Call {
     }
 
     /// Waits for the call's turn, which lasts while its answer is written, too.
-    pub(super) async fn begin(&self, api: &JaegerApi) -> Result<QuerySession, ApiError> {
+    pub(crate) async fn begin(&self, api: &JaegerApi) -> Result<QuerySession, ApiError> {
         Ok(api.runner.begin(self.tenant()?, None, self.asked()?).await?)
     }
 

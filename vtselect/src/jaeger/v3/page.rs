@@ -60,9 +60,9 @@ impl FromStr for Position {
 
     fn from_str(token: &str) -> Result<Self, Self::Err> {
         let read = || {
-            let [start, trace, span, kind] = token.splitn(4, '_').collect::<Vec<_>>().try_into().ok()?;
+            let [start, trace, span, kind]: [&str; 4] = token.splitn(4, '_').collect::<Vec<_>>().try_into().ok()?;
             Some(Self {
-                start: Reverse(str::parse(start).ok()?),
+                start: Reverse(start.parse().ok()?),
                 trace: trace.parse().ok()?,
                 span: span.parse().ok()?,
                 kind: SpanKind(kind.parse().ok()?),

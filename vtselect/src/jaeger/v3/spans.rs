@@ -6,7 +6,7 @@ use super::super::handlers::Call;
 use super::answer::Failed;
 use super::page::Position;
 use super::params;
-use crate::query::Running;
+use crate::query::QuerySession;
 use axum::extract::State;
 use axum::response::Response;
 use common::contract::QueryError;
@@ -31,19 +31,17 @@ async fn answer(api: &JaegerApi, call: &Call) -> Result<Written, ApiError> {
         first: BTreeMap::new(),
         has_more: false,
     };
-    let running = call.begin(api).await?;
-    let _ends = running.context().cancel_on_drop();
-    let read = found.read(&running, search.plan(call.tenant()?, rows(None))).await;
-    running.log_if_slow(read.is_err());
-    read?;
-    let partial = running.is_partial();
+    let session = call.begin(api).await?;
+    found.read(&session, search.plan(call.tenant()?, rows(None))).await?;
+    let partial = session.is_partial();
     if found.first.is_empty() && partial {
         return Err(ApiError::trace_not_reached());
     }
-    let mut body = vec![running.work(move |_| found.into_json()).await?.into()];
+    let mut body = vec![session.work(move |_| found.into_json()).await?.into()];
     if call.pretty() {
         body = indented(body).await?;
     }
+    session.answered();
     Ok(Written { body, partial })
 }
 
@@ -65,7 +63,7 @@ struct Found {
 
 impl Found {
     /// Stores give any of the spans that start at the same time. So those at both ends of the page are asked for by themselves.
-    async fn read(&mut self, running: &Running, all: Plan) -> Result<(), QueryError> {
+    async fn read(&mut self, session: &QuerySession, all: Plan) -> Result<(), QueryError> {
         let TimeRange { start, mut end } = all.range;
         let within = |first: UnixNanos, last: UnixNanos, limit| Plan {
             range: TimeRange::new(first.max(start), last.min(all.range.end)),
@@ -73,27 +71,27 @@ impl Found {
             ..all.clone()
         };
         if let Some(after) = self.after.map(|after| UnixNanos(after.start())) {
-            self.add(running, within(after, after, None)).await?;
+            self.add(session, within(after, after, None)).await?;
             end = UnixNanos(after.0.saturating_sub(1));
         }
         if self.has_more {
             return Ok(());
         }
-        let mut starts = self.add(running, within(start, end, Some(self.size + 1))).await?;
+        let mut starts = self.add(session, within(start, end, Some(self.size + 1))).await?;
         starts.sort_unstable_by(|a, b| b.cmp(a));
         if let Some(last) = starts.get(self.size) {
             // One node may have given older spans than another one has left out.
             self.first.retain(|position, _| position.start() >= last.0);
-            self.add(running, within(*last, *last, None)).await?;
+            self.add(session, within(*last, *last, None)).await?;
             self.has_more = true;
         }
         Ok(())
     }
 
     /// Keeps those of a plan's spans that belong to the page so far. Where it has a limit, says when all of them start.
-    async fn add(&mut self, running: &Running, plan: Plan) -> Result<Vec<UnixNanos>, QueryError> {
+    async fn add(&mut self, session: &QuerySession, plan: Plan) -> Result<Vec<UnixNanos>, QueryError> {
         let is_limited = matches!(&plan.shape, Shape::Rows(query) if query.limit.is_some());
-        let (mut answers, mut starts) = (running.parts(plan).await?, Vec::new());
+        let (mut answers, mut starts) = (session.parts(plan).await?, Vec::new());
         while let Some(Answer::Rows { parts, .. }) = answers.try_next().await? {
             for part in parts {
                 let RowPart::Spans(spans) = part else { continue };
@@ -122,6 +120,9 @@ impl Found {
         // In their order, although resources are then written more than once.
         let list = resource_spans_json(&protobuf(&spans), JsonForm::Complete);
         let list = list.map_err(|error| QueryError::Storage(error.to_string()))?;
-        Ok([b"{\"result\":{\"spans\":{\"resourceSpans\":", &*list, b"}", next.as_bytes(), b"}}"].concat())
+        let mut out = br#"{"result":{"spans":{"resourceSpans":"#.to_vec();
+        out.extend(list);
+        out.extend(format!("}}{next}}}}}").into_bytes());
+        Ok(out)
     }
 }

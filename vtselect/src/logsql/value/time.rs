@@ -228,7 +228,13 @@ mod tests {
 
     #[test]
     fn zones_need_no_colon() {
-        for local in ["2023", "2023-04", "2023-04-25", "2023-04-25T22", "2023-04-25 22:45:59.123"] {
+        for local in [
+            "2023",
+            "2023-04",
+            "2023-04-25",
+            "2023-04-25T22",
+            "2023-04-25 22:45:59.123",
+        ] {
             for (zone, short) in [("+05:30", "+0530"), ("-07:00", "-0700"), ("Z", "+0000")] {
                 assert_eq!(range(&format!("{local}{short}")), range(&format!("{local}{zone}")));
             }

@@ -48,7 +48,7 @@ pub(in super::super) async fn exemplars(
             ..selection
         };
         let width = end.0.saturating_sub(start.0);
-        for (labels, span) in slowest(&mut asking, selection, (end, width), PARTS).await? {
+        for (labels, span) in slowest(&mut session, selection, (end, width), PARTS).await? {
             let value = span.nanos as f64 / unit;
             let spans = found.entry(labels).or_default();
             // Two metrics of a query often have the same spans: the sum and the count that a mean is made of.

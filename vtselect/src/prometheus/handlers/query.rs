@@ -20,6 +20,9 @@ const LOOKBACK: Duration = Duration::from_secs(3_600);
 /// Steps that a range may have from its first point in time on, as in Prometheus.
 const MOST_STEPS: u64 = 11_000;
 
+const ESTIMATED: &str =
+    "there are more links of messages than --search.maxLinks: the busiest services' numbers are estimated";
+
 /// A query at one point in time, by default now.
 pub(in super::super) async fn query(State(api): State<Arc<PrometheusApi>>, call: Call) -> Result<Response, ApiError> {
     let steps = Steps {
@@ -28,8 +31,8 @@ pub(in super::super) async fn query(State(api): State<Arc<PrometheusApi>>, call:
         count: 1,
         lookback: lookback(&call)?,
     };
-    let (value, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(ahead(&steps), partial, |out| instant(out, &value, &steps)))
+    let (value, warning, partial) = answer(api, &call, steps).await?;
+    Ok(success_with(warning, partial, |out| instant(out, &value, &steps)))
 }
 
 /// A query at many points in time.
@@ -38,8 +41,8 @@ pub(in super::super) async fn query_range(
     call: Call,
 ) -> Result<Response, ApiError> {
     let steps = steps(&call)?;
-    let (value, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(ahead(&steps), partial, |out| range(out, value, &steps)))
+    let (value, warning, partial) = answer(api, &call, steps).await?;
+    Ok(success_with(warning, partial, |out| range(out, value, &steps)))
 }
 
 /// What to say of a time at which no span can have started yet. Clocks may differ by less.
@@ -78,8 +81,12 @@ fn steps(call: &Call) -> Result<Steps, ApiError> {
     })
 }
 
-/// What the query of a call is worth, and whether that leaves out what could not be reached.
-async fn answer(api: Arc<PrometheusApi>, call: &Call, steps: Steps) -> Result<(Value, bool), ApiError> {
+/// What the query of a call is worth, what people should know of it, and whether it leaves out what could not be reached.
+async fn answer(
+    api: Arc<PrometheusApi>,
+    call: &Call,
+    steps: Steps,
+) -> Result<(Value, Option<&'static str>, bool), ApiError> {
     let program = lower(&read(call.required("query")?)?, steps)?;
     let limit = call.limit()?;
     let mut session = PromqlSession::begin(&api, call).await?;
@@ -87,5 +94,6 @@ async fn answer(api: Arc<PrometheusApi>, call: &Call, steps: Steps) -> Result<(V
     if let Value::Vector(series) = &mut value {
         series.truncate(limit);
     }
-    Ok((value, session.end()))
+    let warning = ahead(&steps).or(session.is_estimated().then_some(ESTIMATED));
+    Ok((value, warning, session.end()))
 }

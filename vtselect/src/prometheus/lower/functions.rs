@@ -89,10 +89,10 @@ impl Lowering {
         Ok(Term::Relabelled(how, Box::new(of)))
     }
 
-    /// `of` is what may be absent, and `part` makes a node of it.
-    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Node, ApiError>) -> Result<Node, ApiError> {
+    /// `of` is what may be absent, and `part` makes a term of it.
+    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
         let labels = only_selector(of).map(labels_of).unwrap_or_default();
-        Ok(Node::Absent(labels, Box::new(self.gapped(part)?)))
+        Ok(Term::Absent(labels, Box::new(self.gapped(part)?)))
     }
 }
 

@@ -1,9 +1,9 @@
 //! The ways from written series to traces: of each series the slowest span of an interval, as `query_exemplars` finds it.
 
 use super::message::{Exemplar, Label};
+use crate::prometheus::exemplars::SlowSpan;
 use crate::prometheus::label::Labels;
 use crate::prometheus::metric::BUCKET;
-use crate::prometheus::slowest::SlowSpan;
 use std::collections::BTreeMap;
 
 /// The label that Grafana's data sources are usually told to look for, since Tempo writes it.
@@ -23,7 +23,12 @@ pub(super) fn by_series<'s>(
             *known = span;
         }
     }
-    let end = |labels: &Labels| labels.get(BUCKET).and_then(|end| end.parse().ok()).unwrap_or(f64::INFINITY);
+    let end = |labels: &Labels| {
+        labels
+            .get(BUCKET)
+            .and_then(|end| end.parse().ok())
+            .unwrap_or(f64::INFINITY)
+    };
     let mut series: Vec<&Labels> = series.collect();
     series.sort_by(|a, b| end(a).total_cmp(&end(b)));
     let mut found = BTreeMap::new();

@@ -98,7 +98,10 @@ impl FromStr for Rules {
             let program = lower(&query, steps).map_err(|error| format!("{}: {error}", rule.name))?;
             let is_of_spans = matches!(program.selections.as_slice(), [only] if only.metric.of != Family::Resources);
             if rule.exemplars && !is_of_spans {
-                return Err(format!("{}: exemplars need a query with one selector, of spans or calls", rule.name));
+                return Err(format!(
+                    "{}: exemplars need a query with one selector, of spans or calls",
+                    rule.name
+                ));
             }
             if query.value_type() != ValueType::Vector {
                 return Err(format!("{}: the query has to give series, not a number", rule.name));

@@ -54,10 +54,10 @@ async fn api_since(first: i64, minutes: u8) -> Arc<PrometheusApi> {
         }
     };
     let spans: Vec<Span> = (0..minutes).map(span).collect();
-    api_of(&spans).await
+    api_of(&spans, &SelectConfig::default()).await
 }
 
-async fn api_of(spans: &[Span]) -> Arc<PrometheusApi> {
+async fn api_of(spans: &[Span], config: &SelectConfig) -> Arc<PrometheusApi> {
     let store = MemoryStore::new();
     let batch = BatchWrite {
         tenant: TenantId::default(),
@@ -66,7 +66,7 @@ async fn api_of(spans: &[Span]) -> Arc<PrometheusApi> {
     };
     store.write(batch).await.unwrap();
     let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-    let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(store), pool);
+    let runner = QueryRunner::new(config, Arc::new(store), pool);
     Arc::new(PrometheusApi::new(runner.into()))
 }
 

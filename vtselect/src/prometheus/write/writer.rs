@@ -11,10 +11,10 @@ use super::turns::Turns;
 use crate::prometheus::PrometheusApi;
 use crate::prometheus::compute::Value;
 use crate::prometheus::error::ApiError;
+use crate::prometheus::exemplars::slowest;
 use crate::prometheus::label::Labels;
-use crate::prometheus::node::Program;
-use crate::prometheus::slowest::slowest;
 use crate::prometheus::lower::{Steps, lower};
+use crate::prometheus::program::Program;
 use crate::prometheus::read::read;
 use crate::prometheus::session::PromqlSession;
 use crate::query::{AnswerKind, QueryRequest};
@@ -160,7 +160,7 @@ impl Writer {
         }
         let (mut all, mut totals, mut gauges) = (Vec::new(), self.totals.clone(), Gauges::default());
         for rule in &self.rules.rules {
-            let found = self.compute(rule, end, self.interval).await?;
+            let (found, _) = self.compute(rule, end, self.interval).await?;
             let mut exemplars = self.exemplars(rule, end, &found).await;
             let samples = match rule.counter {
                 true => totals.add(&rule.name, found, (end, interval)),
@@ -191,12 +191,30 @@ impl Writer {
     /// All counters at a time, out of the spans since `begin`.
     async fn totals_at(&self, time: i64, begin: i64) -> Result<Totals, String> {
         let mut counters = Vec::new();
-        let since = u64::try_from(time - begin).unwrap_or(0);
-        for rule in self.rules.rules.iter().filter(|rule| rule.counter && since > 0) {
-            let found = self.compute(rule, time, Duration::from_millis(since)).await?;
-            counters.push((rule.name.clone(), found));
+        for rule in self.rules.rules.iter().filter(|rule| rule.counter && time > begin) {
+            counters.push((rule.name.clone(), self.total(rule, begin, time).await?));
         }
         Ok(Totals::at(time, counters, self.until == Some(time)))
+    }
+
+    /// What the intervals from `begin` to `end` add up to. An estimate will not do where they were counted: a counter that is lower than
+    /// it was has begun anew for Prometheus. So a time with too many spans for that is taken in halves.
+    async fn total(&self, rule: &Rule, begin: i64, end: i64) -> Result<Vec<(Labels, f64)>, String> {
+        let (mut totals, mut times) = (BTreeMap::new(), vec![(begin, end)]);
+        while let Some((begin, end)) = times.pop() {
+            let (found, is_estimated) = self
+                .compute(rule, end, Duration::from_millis(end.abs_diff(begin)))
+                .await?;
+            let half = (end - begin) / self.interval_millis() / 2 * self.interval_millis();
+            if is_estimated && half > 0 {
+                times.extend([(begin, begin + half), (begin + half, end)]);
+                continue;
+            }
+            for (labels, more) in found {
+                *totals.entry(labels).or_default() += more;
+            }
+        }
+        Ok(totals.into_iter().collect())
     }
 
     /// The series of the interval with this end that are no counters, if it was written.
@@ -204,7 +222,7 @@ impl Writer {
         let mut gauges = Gauges::default();
         let was_written = self.until == Some(end);
         for rule in self.rules.rules.iter().filter(|rule| !rule.counter && was_written) {
-            gauges.add(&rule.name, self.compute(rule, end, self.interval).await?, end);
+            gauges.add(&rule.name, self.compute(rule, end, self.interval).await?.0, end);
         }
         Ok(gauges)
     }
@@ -215,13 +233,17 @@ impl Writer {
             return BTreeMap::new();
         }
         let exemplars = async {
-            let (mut asking, mut program, _) = self.begin(rule, end, self.interval).await?;
+            let (mut session, mut program, _) = self.begin(rule, end, self.interval).await?;
             let selection = program.selections.pop().ok_or_else(ApiError::unexpected)?;
             let unit = selection.unit().map_or(1e9, |unit| unit.nanos);
             let window = (selection.windows.first_end, selection.windows.width);
-            let spans = slowest(&mut asking, selection, window, 1).await?;
-            asking.end();
-            Ok(exemplars::by_series(found.iter().map(|(labels, _)| labels), spans, unit))
+            let spans = slowest(&mut session, selection, window, 1).await?;
+            session.end();
+            Ok(exemplars::by_series(
+                found.iter().map(|(labels, _)| labels),
+                spans,
+                unit,
+            ))
         };
         exemplars.await.unwrap_or_else(|error: ApiError| {
             counter!("vt_remote_write_errors_total").increment(1);
@@ -231,7 +253,12 @@ impl Writer {
     }
 
     /// Begins the query of a rule for the time before `end`.
-    async fn begin(&self, rule: &Rule, end: i64, interval: Duration) -> Result<(Asking, Program, Steps), ApiError> {
+    async fn begin(
+        &self,
+        rule: &Rule,
+        end: i64,
+        interval: Duration,
+    ) -> Result<(PromqlSession, Program, Steps), ApiError> {
         let steps = Steps {
             first: UnixNanos::from_millis(end.cast_unsigned()),
             step: 1,
@@ -240,33 +267,39 @@ impl Writer {
         };
         let text = rule.query(interval);
         let program = lower(&read(&text)?, steps)?;
-        let asked = Asked {
+        let asked = QueryRequest {
             by: Caller::default(),
             text,
-            reading: Reading::Numbers,
+            kind: AnswerKind::Numbers,
             // What is written stays.
             partial: Some(false),
         };
-        Ok((Asking::new(&self.api, self.rules.tenant, None, asked).await?, program, steps))
+        Ok((
+            PromqlSession::new(&self.api, self.rules.tenant, None, asked).await?,
+            program,
+            steps,
+        ))
     }
 
-    /// The values of a rule for the time before `end`.
-    async fn compute(&self, rule: &Rule, end: i64, interval: Duration) -> Result<Vec<(Labels, f64)>, String> {
+    /// The values of a rule for the time before `end`, and whether they are estimated.
+    async fn compute(&self, rule: &Rule, end: i64, interval: Duration) -> Result<(Vec<(Labels, f64)>, bool), String> {
         let of_rule = |error: &dyn std::fmt::Display| format!("{}: {error}", rule.name);
         let answer = async {
-            let (mut asking, program, steps) = self.begin(rule, end, interval).await?;
-            let value = asking.compute(program, steps).await?;
-            asking.end();
-            Ok::<_, ApiError>(value)
+            let (mut session, program, steps) = self.begin(rule, end, interval).await?;
+            let value = session.compute(program, steps).await?;
+            let is_estimated = session.is_estimated();
+            session.end();
+            Ok::<_, ApiError>((value, is_estimated))
         };
-        let series = match answer.await.map_err(|error| of_rule(&error))? {
+        let (value, is_estimated) = answer.await.map_err(|error| of_rule(&error))?;
+        let series = match value {
             Value::Vector(series) => series,
             Value::Scalar(_) => return Err(of_rule(&"a rule has to give series, not a number")),
         };
         let values = series
             .into_iter()
             .filter_map(|series| Some((series.labels.clone(), series.get(0)?)));
-        Ok(values.collect())
+        Ok((values.collect(), is_estimated))
     }
 }
 

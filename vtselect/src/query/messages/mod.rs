@@ -12,19 +12,21 @@ use async_trait::async_trait;
 use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource, collect};
 use common::query::graph::{CallFunction, Connection, Edge, GraphQuery, may_have_links_of_messages};
 use common::query::states::State;
-use common::query::{
-    Answer, Filter, Groups, Plan, Projection, RowOrder, RowPart, RowsQuery, ScanStats, Shape,
-};
+use common::query::{Answer, Filter, Groups, Plan, Projection, RowOrder, RowPart, RowsQuery, ScanStats, Shape};
 use common::span::Span;
 use common::time::TimeRange;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use receipts::{Receipts, Senders};
+use receipts::{Receipts, Senders, of_traces};
 use sample::Sample;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Messages whose producers are asked for by one plan. It takes about 50 bytes for each.
 const LOOKED_UP: usize = 1 << 14;
+
+/// The spans that receive a message and that process it are taken for one call if they start at most so far apart.
+const NEAR: Duration = Duration::from_secs(600);
 
 /// A source whose service graphs have these messages, and no [`Connection::Linked`].
 pub(super) struct WithMessages {
@@ -71,6 +73,9 @@ impl GraphReading {
         if calls.len() < groups.len() {
             groups = groups.pick(&calls);
             let sample = Sample::new(self.links_by_service().await?, most_links);
+            if !sample.is_whole() {
+                self.context.mark_estimated();
+            }
             self.add_messages(&what, &sample, &mut groups).await?;
         }
         let stats = self.stats;
@@ -105,11 +110,24 @@ impl GraphReading {
         Ok(links)
     }
 
-    async fn add_messages(&mut self, what: &GraphQuery, sample: &Sample, groups: &mut Groups) -> Result<(), QueryError> {
+    async fn add_messages(
+        &mut self,
+        what: &GraphQuery,
+        sample: &Sample,
+        groups: &mut Groups,
+    ) -> Result<(), QueryError> {
         let mut receipts = Receipts::new(what, self.context.clone());
-        let consumers = self.plan.filter.clone().and(sample.filter()).and(may_have_links_of_messages());
-        self.each_span(self.plan.range, consumers, |span| receipts.add(span, sample.weight(span)))
-            .await?;
+        let consumers = self
+            .plan
+            .filter
+            .clone()
+            .and(sample.filter())
+            .and(may_have_links_of_messages());
+        self.each_span(self.plan.range, consumers, |span| {
+            receipts.add(span, sample.weight(span))
+        })
+        .await?;
+        self.without_later_calls(&mut receipts).await?;
         // Who consumes at about the same time was sent to at about the same time: each plan reads few blocks.
         for receipts in receipts.by_time().chunks(LOOKED_UP) {
             let mut senders = Senders::new(what, receipts);
@@ -120,6 +138,22 @@ impl GraphReading {
             })
             .await?;
             senders.add_calls(groups);
+        }
+        Ok(())
+    }
+
+    /// A message that is received before the end of the time range and processed after it is a call of the next range: so ranges that lie
+    /// side by side add up.
+    async fn without_later_calls(&mut self, receipts: &mut Receipts<'_>) -> Result<(), QueryError> {
+        let end = self.plan.range.end;
+        let later = TimeRange::new(end.saturating_add(Duration::from_nanos(1)), end.saturating_add(NEAR));
+        for traces in receipts.traces_since(end.saturating_sub(NEAR)).chunks(LOOKED_UP) {
+            let consumers = of_traces(traces.iter().copied()).and(may_have_links_of_messages());
+            self.each_span(later, consumers, |span| {
+                receipts.leave_to(span);
+                Ok(())
+            })
+            .await?;
         }
         Ok(())
     }

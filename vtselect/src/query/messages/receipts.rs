@@ -57,10 +57,10 @@ impl Party {
         }
     }
 
-    /// Of several spans the highest stands for the call, in whichever order they come: a consumer that processes rather than one that
-    /// receives, a producer rather than another span of its id, and a finished span rather than its beginning.
-    fn rank(&self) -> (SpanKind, UnixNanos, SpanId, i64, bool) {
-        (self.kind, self.start, self.id, self.duration, self.failed)
+    /// Of several spans the highest stands for the call, in whichever order they come: the one that processes rather than the one that
+    /// receives, and a finished span rather than its beginning.
+    fn rank(&self) -> (UnixNanos, SpanKind, SpanId, i64, bool) {
+        (self.start, self.kind, self.id, self.duration, self.failed)
     }
 
     fn memory_bytes(&self) -> usize {
@@ -120,6 +120,22 @@ impl<'q> Receipts<'q> {
         self.context.reserve(bytes, "following links of messages")
     }
 
+    /// The traces of consumers that start at this time or later.
+    pub(super) fn traces_since(&self, time: UnixNanos) -> Vec<TraceId> {
+        let consumers = self.all.values().map(|receipt| &receipt.consumer);
+        let traces: HashSet<TraceId> = consumers.filter(|of| of.start >= time).map(|of| of.trace).collect();
+        traces.into_iter().collect()
+    }
+
+    /// Takes away the messages that a later span takes, too: it stands for their calls.
+    pub(super) fn leave_to(&mut self, later: &Span) {
+        let service = Party::new(self.what, later, false).service;
+        for link in links_of_messages(later) {
+            self.all
+                .remove(&((link.trace_id, link.span_id), later.trace_id, service.clone()));
+        }
+    }
+
     /// Takes them out, in the order in which their consumers began.
     pub(super) fn by_time(&mut self) -> Vec<Receipt> {
         let mut all: Vec<Receipt> = std::mem::take(&mut self.all).into_values().collect();
@@ -156,19 +172,20 @@ impl<'r> Senders<'r> {
     /// Holds for the spans that have to be added: those that are named and, where that is in the consumer's own trace, their children.
     pub(super) fn filter(&self) -> Filter {
         let all = || self.receipts.iter();
-        let traces = all().map(|receipt| receipt.message.0.to_string());
+        let traces = of_traces(all().map(|receipt| receipt.message.0));
         let span = |receipt: &Receipt| receipt.message.1.to_string();
         let in_own_trace = all().filter(|receipt| receipt.is_within_trace());
         let mut named = vec![one_of(SpanField::SpanId, all().map(span))];
         named.push(one_of(SpanField::ParentSpanId, in_own_trace.map(span)));
         named.retain(|filter| *filter != Filter::None);
-        one_of(SpanField::TraceId, traces).and(Filter::any(named))
+        traces.and(Filter::any(named))
     }
 
     pub(super) fn add(&mut self, span: &Span) {
         let party = Party::new(self.what, span, true);
         if let (SpanKind::CONSUMER, Some(parent)) = (span.kind, span.parent_span_id) {
-            self.with_children.insert(((span.trace_id, parent), party.service.clone()));
+            self.with_children
+                .insert(((span.trace_id, parent), party.service.clone()));
         }
         let message = (span.trace_id, span.span_id);
         if self.found.get(&message).is_none_or(|known| known.rank() < party.rank()) {
@@ -180,7 +197,9 @@ impl<'r> Senders<'r> {
     pub(super) fn add_calls(&self, groups: &mut Groups) {
         let (fresh, mut key) = (self.what.new_states(), Vec::new());
         for receipt in self.receipts {
-            let Some(sender) = self.sender_of(receipt) else { continue };
+            let Some(sender) = self.sender_of(receipt) else {
+                continue;
+            };
             let consumer = &*receipt.consumer;
             self.write_key(sender, consumer, &mut key);
             let is_timed = matches!(sender.kind, SpanKind::PRODUCER | SpanKind::CLIENT);
@@ -212,7 +231,7 @@ impl<'r> Senders<'r> {
                 Side::Client => of_client.next(),
                 Side::Server | Side::Call => of_server.next(),
             };
-            key.extend_from_slice(part.map_or(&[], |part| part));
+            key.extend_from_slice(part.map_or(&[][..], |part| &**part));
         }
     }
 }
@@ -221,6 +240,11 @@ impl Receipt {
     fn is_within_trace(&self) -> bool {
         self.message.0 == self.consumer.trace
     }
+}
+
+/// Holds for the spans of these traces.
+pub(super) fn of_traces(traces: impl Iterator<Item = TraceId>) -> Filter {
+    one_of(SpanField::TraceId, traces.map(|trace| trace.to_string()))
 }
 
 fn one_of(field: SpanField, ids: impl Iterator<Item = String>) -> Filter {

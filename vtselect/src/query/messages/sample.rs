@@ -26,6 +26,11 @@ impl Sample {
         Self(bits)
     }
 
+    /// Whether all traces are in it.
+    pub(super) fn is_whole(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Holds for the spans that are in it.
     pub(super) fn filter(&self) -> Filter {
         let left_out = self.0.iter().map(|(service, bits)| {

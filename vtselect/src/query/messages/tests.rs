@@ -35,7 +35,9 @@ fn message(to: &str, number: u64) -> [Span; 2] {
 /// The numbers of calls to a service with 20,000 messages and to one with three.
 async fn calls(most_links: u64, context: QueryContext) -> Result<Vec<u64>, QueryError> {
     let frequent = (0..20_000).flat_map(|number| message("mailer", number));
-    let spans: Vec<Span> = frequent.chain((0..3).flat_map(|number| message("refunds", number))).collect();
+    let spans: Vec<Span> = frequent
+        .chain((0..3).flat_map(|number| message("refunds", number)))
+        .collect();
     let (store, tenant, otlp) = (MemoryStore::new(), TenantId::default(), protobuf(&spans));
     let write = BatchWrite {
         tenant,
@@ -58,11 +60,16 @@ async fn calls(most_links: u64, context: QueryContext) -> Result<Vec<u64>, Query
 async fn links_are_followed_up_to_the_limit_and_estimated_beyond_it() {
     let context = QueryContext::unlimited();
     assert_eq!(calls(20_003, context.clone()).await.unwrap(), [20_000, 3]);
-    assert_eq!(context.memory_used(), 0);
+    assert_eq!((context.memory_used(), context.is_estimated()), (0, false));
     let small = || QueryContext::new(Duration::from_secs(600), 1 << 20);
     let refused = calls(20_003, small()).await;
     assert!(matches!(refused, Err(QueryError::OverBudget { .. })), "{refused:?}");
     // One of 32 is followed: 625 of them, give or take 25.
-    let estimated = calls(1_000, small()).await.unwrap();
-    assert!(estimated[0].abs_diff(20_000) < 4 * 25 * 32 && estimated[1] == 3, "{estimated:?}");
+    let context = small();
+    let estimated = calls(1_000, context.clone()).await.unwrap();
+    assert!(context.is_estimated());
+    assert!(
+        estimated[0].abs_diff(20_000) < 4 * 25 * 32 && estimated[1] == 3,
+        "{estimated:?}"
+    );
 }

@@ -45,14 +45,14 @@ pub(super) async fn answered<T: Send + 'static>(
     call: &Call,
     kind: QueryKind,
     make: impl FnOnce(Answered) -> Result<T, QueryError> + Send + 'static,
-) -> Result<(T, Asking), ApiError> {
+) -> Result<(T, TempoSession), ApiError> {
     let (request, asking) = begin(api, call, kind).await?;
     let made = computed(&asking, call.tenant, request, make).await?;
     Ok((made, asking))
 }
 
 /// Waits for a call's turn, and looks up what its query says of links.
-pub(super) async fn begin(api: &TempoApi, call: &Call, kind: QueryKind) -> Result<(Request, Asking), ApiError> {
+pub(super) async fn begin(api: &TempoApi, call: &Call, kind: QueryKind) -> Result<(Request, TempoSession), ApiError> {
     let request = Request::new(call, kind)?;
     let asking = call.begin_counting(api).await?;
     let query = Query {
@@ -68,7 +68,7 @@ pub(super) async fn begin(api: &TempoApi, call: &Call, kind: QueryKind) -> Resul
 
 /// Has a request answered, and `make` the answer.
 pub(super) async fn computed<T: Send + 'static>(
-    asking: &Asking,
+    asking: &TempoSession,
     tenant: TenantId,
     request: Request,
     make: impl FnOnce(Answered) -> Result<T, QueryError> + Send + 'static,

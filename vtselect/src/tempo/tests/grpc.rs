@@ -100,7 +100,12 @@ async fn many_series_come_in_several_messages() {
 fn samples(answers: &[QueryRangeResponse]) -> Vec<String> {
     let mut samples = Vec::new();
     for series in answers.iter().flat_map(|answer| &answer.series) {
-        samples.extend(series.samples.iter().map(|sample| format!("{:?} {sample:?}", series.labels)));
+        samples.extend(
+            series
+                .samples
+                .iter()
+                .map(|sample| format!("{:?} {sample:?}", series.labels)),
+        );
     }
     samples.sort();
     samples
@@ -118,7 +123,11 @@ async fn numbers_are_sent_while_they_are_computed_and_each_once() {
         ("{ } | count_over_time() by (resource.service.name)", 4, 1),
         ("{ name = \"none\" } | rate()", 4, 0),
         ("{ } | max_over_time(duration) by (resource.service.name)", 4, 0),
-        ("{ } | quantile_over_time(duration, 0.5, 0.9) by (resource.service.name)", 4, 0),
+        (
+            "{ } | quantile_over_time(duration, 0.5, 0.9) by (resource.service.name)",
+            4,
+            0,
+        ),
         ("{ } | histogram_over_time(duration) by (resource.service.name)", 4, 0),
         ("{ } | rate() by (resource.service.name) | bottomk(1)", 1, 0),
     ] {
@@ -132,10 +141,13 @@ async fn numbers_are_sent_while_they_are_computed_and_each_once() {
         };
         let answers = client.metrics_query_range(request).await.unwrap().into_inner();
         let answers: Vec<QueryRangeResponse> = answers.map(Result::unwrap).collect().await;
-        let done = answers.iter().map(|answer| answer.metrics.as_ref().unwrap().completed_jobs);
+        let done = answers
+            .iter()
+            .map(|answer| answer.metrics.as_ref().unwrap().completed_jobs);
         assert!(done.eq(1..=pieces), "{query}");
         let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
-        let path = format!("/api/metrics/query_range?q={encoded}&start={start}&end={end}&step=1m&maxSeries={max_series}");
+        let path =
+            format!("/api/metrics/query_range?q={encoded}&start={start}&end={end}&step=1m&maxSeries={max_series}");
         let whole = QueryRangeResponse::decode(&*bytes(&apis.http, &path, "application/protobuf").await.1).unwrap();
         assert_eq!(answers.last().unwrap().status, whole.status, "{query}");
         assert!(!whole.series.is_empty(), "{query}");

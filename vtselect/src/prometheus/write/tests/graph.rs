@@ -20,36 +20,82 @@ fn span(trace: u8, service: &str, kind: SpanKind, millis: u64) -> Span {
     }
 }
 
-#[tokio::test]
-async fn messages_are_written_with_the_slowest_trace_in_its_bucket() {
-    let consumer = |trace, millis| Span {
+/// It takes the message of trace 1.
+fn consumer(trace: u8, millis: u64) -> Span {
+    Span {
         links: vec![Link {
             trace_id: TraceId([1; 16]),
             span_id: SpanId([1; 8]),
             ..Link::default()
         }],
         ..span(trace, "mail", SpanKind::CONSUMER, millis)
+    }
+}
+
+async fn default_writer(directory: &Path, mut spans: Vec<Span>, config: &SelectConfig) -> (Writer, Arc<Queue>) {
+    spans.push(span(1, "shop", SpanKind::PRODUCER, 3));
+    let (api, queue) = (
+        api_of(&spans, config).await,
+        Arc::new(Queue::open(directory, 1 << 20).unwrap()),
+    );
+    let writer = Writer::new(&RemoteWriteConfig::default(), Rules::default(), api, queue.clone());
+    (writer.unwrap(), queue)
+}
+
+#[tokio::test]
+async fn counters_go_on_exactly_where_a_day_has_more_links_than_a_query_follows() {
+    // Traces with odd ids are in no sample.
+    let in_minute = |minute: u8| Span {
+        start: UnixNanos::from_millis(START.cast_unsigned() + u64::from(minute) * 60_000 + 5),
+        ..consumer(2 * minute + 3, 1)
     };
-    let api = api_of(&[span(1, "shop", SpanKind::PRODUCER, 3), consumer(2, 300), consumer(3, 20)]).await;
+    let config = SelectConfig {
+        search_max_links: 2,
+        ..SelectConfig::default()
+    };
     let directory = tempfile::tempdir().unwrap();
-    let queue = Arc::new(Queue::open(directory.path(), 1 << 20).unwrap());
-    let mut writer = Writer::new(&RemoteWriteConfig::default(), Rules::default(), api, queue.clone()).unwrap();
+    let (mut writer, queue) = default_writer(directory.path(), (0..8).map(in_minute).collect(), &config).await;
+    writer.write(START + 8 * 60_000).await.unwrap();
+    let mut edges = samples(&queue.first().await.unwrap().1);
+    edges.retain(|(name, ..)| name.contains("graph_request_total"));
+    assert_eq!(edges.iter().map(|(_, total, _)| *total).collect::<Vec<_>>(), [7.0, 8.0]);
+}
+
+#[tokio::test]
+async fn messages_are_written_with_the_slowest_trace_in_its_bucket() {
+    let (directory, consumers) = (tempfile::tempdir().unwrap(), vec![consumer(2, 300), consumer(3, 20)]);
+    let (mut writer, queue) = default_writer(directory.path(), consumers, &SelectConfig::default()).await;
     writer.write(START + 60_000).await.unwrap();
     let (_, request) = queue.first().await.unwrap();
 
     let edge = "__name__=traces_service_graph_request_total client=shop connection_type=messaging_system server=mail";
     let mut edges = samples(&request);
     edges.retain(|(name, ..)| name.contains("graph_request_total"));
-    assert_eq!(edges, [(edge.to_owned(), 0.0, START + 1), (edge.to_owned(), 2.0, START + 60_000)]);
+    assert_eq!(
+        edges,
+        [
+            (edge.to_owned(), 0.0, START + 1),
+            (edge.to_owned(), 2.0, START + 60_000)
+        ]
+    );
 
     let bytes = snap::raw::Decoder::new().decompress_vec(&request).unwrap();
     let mut found = Vec::new();
     for series in WriteRequest::decode(bytes.as_slice()).unwrap().series {
-        let labels = series.labels.iter().filter(|label| ["le", "service", "server"].contains(&&*label.name));
+        let labels = series
+            .labels
+            .iter()
+            .filter(|label| ["le", "service", "server"].contains(&&*label.name));
         let labels: Vec<String> = labels.map(|label| format!("{}={}", label.name, label.value)).collect();
         for exemplar in series.exemplars {
             let (trace, after) = (&exemplar.labels[0], exemplar.timestamp - START);
-            found.push(format!("{} {}={} {} {after}", labels.join(" "), trace.name, &trace.value[..2], exemplar.value));
+            found.push(format!(
+                "{} {}={} {} {after}",
+                labels.join(" "),
+                trace.name,
+                &trace.value[..2],
+                exemplar.value
+            ));
         }
     }
     let expected = [

@@ -1,7 +1,7 @@
 //! Spans as far as calls and their statistics are concerned.
 
-use super::{links, peers};
 use super::values::Values;
+use super::{links, peers};
 use crate::engine::error::StorageError;
 use crate::engine::numbers::{Offset as _, with_offsets};
 use crate::engine::rows::{Loaded, RowSet, RowSource, Values as Loads};

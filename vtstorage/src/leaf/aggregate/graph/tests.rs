@@ -6,7 +6,9 @@ use crate::leaf::tests::{Spread, answer, distinct, plan, ranges, some_spans, spr
 use common::contract::{QueryContext, QueryError};
 use common::ids::SpanId;
 use common::memory;
-use common::query::graph::{ADDRESS, CallFunction, CallKey, GraphQuery, OPERATIONS, PEERS, PORT, RECEIVE, SERVER, Side};
+use common::query::graph::{
+    ADDRESS, CallFunction, CallKey, GraphQuery, OPERATIONS, PEERS, PORT, RECEIVE, SERVER, Side,
+};
 use common::query::regexp::Regexp;
 use common::query::text_filter::TextFilter;
 use common::query::{Column, Filter, GroupKey, Predicate, Shape, SpanField};

@@ -106,6 +106,7 @@ impl<'q> Whole<'q> {
             first.extend(found.first());
             found.iter().for_each(|row| want.insert(*row));
         }
+        rows.keep_within(&mut want);
         let linking = rows.links_to_others()?;
         self.add(rows, &want, &linking)?;
         Ok(first)
