@@ -8,7 +8,7 @@
 //! rewriting blocks, for which a full disk has no room; sizes change with each file on a disk, and spans would move each time;
 //! and the largest disk would get most of the work.
 
-use crate::cluster::{ClusterState, Member, NodeId, Report, Reports};
+use crate::cluster::{ClusterState, Member, MemberState, NodeId, Report, Reports};
 use std::cmp::Reverse;
 
 /// What a node says of its disk, in bytes.
@@ -41,8 +41,17 @@ impl Room {
 const SPARE: u64 = 20;
 
 /// The files of others that all nodes have, in thousandths of their disks: those of the system, say. What one host has beyond
-/// that is no reason to delete days on all. `None` where no node says.
-pub fn foreign_on_all(reports: &Reports) -> Option<u32> {
+/// that is no reason to delete days on all. `None` where no node says, or not all do that are expected: a host that is heard
+/// alone, while the others are restarted, would pass for all.
+pub fn foreign_on_all(state: &ClusterState, reports: &Reports) -> Option<u32> {
+    let mut expected = state
+        .members
+        .values()
+        .filter(|member| member.state != MemberState::Away);
+    let is_alone = reports.len() == 1 && state.members.len() > 1;
+    if is_alone || expected.any(|member| !reports.contains_key(&member.id)) {
+        return None;
+    }
     let rooms = reports.values().filter_map(|report| report.room);
     rooms.map(Room::foreign_permille).min()
 }
@@ -297,8 +306,14 @@ mod tests {
     fn what_all_hosts_have_beside_spans_counts_and_what_one_has_does_not() {
         let mut cluster = Cluster::new(2, &[10, 10, 10]);
         cluster.foreign = vec![100, 900, 150];
-        assert_eq!(foreign_on_all(&cluster.reports()), Some(100));
-        assert_eq!(foreign_on_all(&Reports::new()), None);
+        let (mut reports, mut state) = (cluster.reports(), cluster.state.unwrap());
+        assert_eq!(foreign_on_all(&state, &reports), Some(100));
+        for (node, without_it) in [(NodeId(0), Some(150)), (NodeId(2), None)] {
+            reports.remove(&node);
+            assert_eq!(foreign_on_all(&state, &reports), None, "it may only be restarted");
+            state.members.get_mut(&node).unwrap().state = MemberState::Away;
+            assert_eq!(foreign_on_all(&state, &reports), without_it);
+        }
     }
 
     proptest! {

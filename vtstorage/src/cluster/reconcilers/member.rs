@@ -221,7 +221,7 @@ fn news(core: &Core, state: &ClusterState) -> Option<Command> {
 /// Asks all nodes to drop old days that this one has no room for, unless the others can take its slots instead.
 fn days_without_room(core: &Core, state: &ClusterState) -> Option<Command> {
     let reports = core.live.reports()?;
-    if let Some(foreign) = foreign_on_all(&reports) {
+    if let Some(foreign) = foreign_on_all(state, &reports) {
         core.store.tolerate_foreign(foreign);
     }
     let day = core.store.first_day_with_room();
