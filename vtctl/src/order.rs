@@ -137,7 +137,7 @@ fn order(what: What, argument: Option<&str>) -> Result<Order, BadArguments> {
     let about = |node: &str| json!({ "node": node });
     let (path, body, warning) = match what {
         What::Status | What::Members | What::Slots | What::Raft | What::Snapshot | What::Queries => {
-            return Err(expected("nothing more"));
+            return Err(expected("nothing more: the node that is asked is named by --addr"));
         }
         What::Transfers => match argument {
             Some("pause") => ("/cluster/transfers/pause", Value::Null, None),

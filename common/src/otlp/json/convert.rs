@@ -46,9 +46,7 @@ impl Converter {
         }
         match json.end() {
             Ok(()) => Ok((self.out.finish(), self.left_out)),
-            Err(error) => Err(JsonError(format!(
-                "{error}: a request is one JSON object; of a file with one in each line, send each line by itself"
-            ))),
+            Err(error) => Err(JsonError(self.path_text() + &crate::text::json_error(text, &error))),
         }
     }
 

@@ -269,6 +269,7 @@ fn what_is_not_json_is_refused_with_its_place() {
     assert_eq!(error(""), "EOF while parsing a value at line 1 column 0");
     assert!(error("[]").starts_with("invalid type: sequence, expected an ExportTraceServiceRequest object"));
     assert!(error(r#"{"resourceSpans":[{}]"#).starts_with("EOF while parsing an object"));
+    assert!(error("// a span\n{}").contains("no comments") && error("```json\n{}").contains("Markdown"));
     assert!(error("{} {}").starts_with("trailing characters"));
     assert!(error("{}\n{}\n").ends_with("send each line by itself"));
     assert!(error(&second(r#""events":[{],"#)).starts_with("resourceSpans[0].scopeSpans[1].spans[1].events[0]: "));
