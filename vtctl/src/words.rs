@@ -212,6 +212,10 @@ const WORDS: &[(&str, &str)] = &[
         "waited_for_client_seconds",
         "time that threads of the query waited because its answer was read slowly",
     ),
+    (
+        "waited_for_memory_seconds",
+        "time that the query waited while older ones held the memory (--search.maxMemory, --storage.maxQueryMemory)",
+    ),
     ("query", "text of the query"),
 ];
 

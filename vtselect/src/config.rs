@@ -39,7 +39,7 @@ pub struct SelectConfig {
     #[arg(long = "search.maxMemoryPerQuery", default_value = "512MiB")]
     pub search_max_memory_per_query: ByteSize,
 
-    /// Memory that all queries may use together. While it is used up, queries that need much memory are refused. 0:
+    /// Memory that all queries may use together. When it runs short, large queries wait for the oldest of them. 0:
     /// --search.maxMemoryPerQuery times the number of CPUs, at least 4 and at most 16 times, but no more than half of the
     /// available memory, which is that of the machine or the limit of the container. Memory for received spans is set aside first
     #[arg(long = "search.maxMemory", default_value = "0")]

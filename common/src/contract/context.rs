@@ -137,7 +137,8 @@ impl QueryContext {
         self.0.timeout
     }
 
-    /// Accounts `bytes` more; `what` names the work for the error.
+    /// Accounts `bytes` more; `what` names the work for the error. It never waits: where memory is short, the query's threads do
+    /// when they [give way](crate::schedule::give_way) next.
     pub fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
         self.whole().memory.reserve(bytes, what)
     }
@@ -145,6 +146,27 @@ impl QueryContext {
     /// Gives back what [`Self::reserve`] took.
     pub fn release(&self, bytes: usize) {
         self.whole().memory.release(bytes);
+    }
+
+    /// Whether the query has grown while memory is short, so that older ones go first.
+    pub(crate) fn must_wait_for_memory(&self) -> bool {
+        self.whole().memory.must_wait()
+    }
+
+    /// Blocks until the query may take more memory. It gives up shortly before its deadline, so that its client learns the cause.
+    pub(crate) fn wait_for_memory(&self) -> Result<(), QueryError> {
+        let has_patience = || self.check().map(|()| self.remaining() > self.timeout() / 20);
+        self.whole().memory.wait(has_patience)
+    }
+
+    /// Whether further threads would take memory that the query is not going to get.
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        self.whole().memory.is_short()
+    }
+
+    /// Says that the query is worked on, so that those that wait for its memory do not pass it over.
+    pub(crate) fn note_work(&self) {
+        self.whole().memory.note_work();
     }
 
     /// The bytes that the whole query holds now.

@@ -1,11 +1,12 @@
 //! The memory that a query holds, and what all queries of a process hold together.
 
 use super::QueryError;
+use super::memory_queue::{Holder, MemoryQueue, Position};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// A bound on what queries hold together. Those that hold little always get more: where memory runs short, large queries are
-/// refused, and not whoever comes next.
+/// A bound on what queries hold together. Those that hold little always get more: where memory runs short, large queries
+/// wait for the oldest of them, or are refused, and not whoever comes next.
 #[derive(Debug)]
 pub struct SharedMemory {
     limit: usize,
@@ -13,12 +14,18 @@ pub struct SharedMemory {
     /// What each query may hold in any case
     free: usize,
     used: AtomicUsize,
+    queue: MemoryQueue,
+    /// Then no further query waits
+    is_process_full: fn() -> bool,
     /// The flag that sets the limit
     flag: &'static str,
 }
 
 /// A query may always hold this part of what the largest may, however much others hold; less where very many may run.
 const SMALL: usize = 16;
+
+/// A query that holds no more than this part of what all may hold does not wait.
+const NEVER_WAITING: usize = 256;
 
 impl SharedMemory {
     /// `limit` bytes for all queries, of which `queries` run at a time, and each may hold `per_query`. `flag` is what operators
@@ -41,7 +48,18 @@ impl SharedMemory {
             // What all queries may hold in any case is no more than the limit.
             free: (per_query / SMALL).min(limit / queries.max(1)),
             used: AtomicUsize::new(0),
+            queue: MemoryQueue::new(),
+            is_process_full: || false,
             flag,
+        }
+    }
+
+    /// The same, where a query that would have to wait is refused while `is_process_full`. It holds more than is counted, such as
+    /// the rows that it was working on, and would keep all of that while it waits.
+    pub fn waiting_unless(self, is_process_full: fn() -> bool) -> Self {
+        Self {
+            is_process_full,
+            ..self
         }
     }
 
@@ -60,20 +78,40 @@ impl SharedMemory {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Takes `bytes` for a query that holds `own` with them. What is refused counts as well, and is to be released.
-    pub(super) fn take(&self, bytes: usize, own: usize) -> Result<(), QueryError> {
-        let all = self.used.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-        if all > self.limit && own > self.free {
-            return Err(QueryError::Overloaded(format!(
-                "large queries hold all of the {} bytes that there are for queries; see {}",
-                self.limit, self.flag
-            )));
-        }
-        Ok(())
+    /// What is kept free for the first query in the queue.
+    fn kept_for_first(&self) -> usize {
+        self.per_query.min(self.limit / 2)
     }
 
-    pub(super) fn release(&self, bytes: usize) {
-        self.used.fetch_sub(bytes, Ordering::Relaxed);
+    /// Whether a query is so small that it waits for nobody.
+    fn is_small(&self, own: usize) -> bool {
+        own <= self.free.max(self.limit / NEVER_WAITING)
+    }
+
+    /// Whether a query that holds `own` of `all` may grow beside the first one. It leaves twice as much as it has, so the smaller a
+    /// query is, the later it has to wait.
+    fn has_room(&self, own: usize, all: usize) -> bool {
+        let left = (self.limit - self.kept_for_first()).saturating_sub(all);
+        self.is_small(own) || own <= left / 2
+    }
+
+    /// Whether a query that holds `own` may keep it. Memory is counted when it has been taken: so there can be too much although
+    /// queries wait, and some cannot wait.
+    fn allows(&self, holder: &Holder, own: usize, all: usize) -> bool {
+        if all <= self.limit || own <= self.free {
+            return true;
+        }
+        match self.queue.position(holder) {
+            Position::First => own <= self.kept_for_first(),
+            Position::Behind { first_holds } => all.saturating_sub(first_holds) <= self.limit,
+        }
+    }
+
+    fn refusal(&self) -> QueryError {
+        QueryError::Overloaded(format!(
+            "large queries hold all of the {} bytes of memory that there are for queries; see {}",
+            self.limit, self.flag
+        ))
     }
 }
 
@@ -88,42 +126,115 @@ fn shares(room: Option<u64>, per_query: usize, cpus: usize) -> (usize, usize) {
 #[derive(Debug)]
 pub(super) struct Memory {
     pub(super) limit: usize,
-    used: AtomicUsize,
+    holder: Arc<Holder>,
     shared: Option<Arc<SharedMemory>>,
+    /// It has grown while memory was short, and has not been told to go on since
+    has_outgrown: AtomicBool,
+    is_queued: AtomicBool,
 }
 
 impl Memory {
     /// Takes it from `shared`, if that is given.
     pub(super) fn new(limit: usize, shared: Option<Arc<SharedMemory>>) -> Self {
+        let holder = shared.as_ref().map(|shared| shared.queue.holder());
         Self {
             limit,
-            used: AtomicUsize::new(0),
+            holder: holder.unwrap_or_else(|| Holder::new(0)),
             shared,
+            has_outgrown: AtomicBool::new(false),
+            is_queued: AtomicBool::new(false),
         }
     }
 
     pub(super) fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
+        self.holder.used.load(Ordering::Relaxed)
     }
 
-    /// Takes `bytes` more. What is refused counts as well, and is to be released.
+    /// Takes `bytes` more, without waiting. What is refused counts as well, and is to be released.
     pub(super) fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
-        let used = self.used.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-        let shared = self.shared.as_ref().map(|shared| shared.take(bytes, used));
-        if used > self.limit {
+        let add = |sum: &AtomicUsize| sum.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
+        let own = add(&self.holder.used);
+        let shared = self.shared.as_ref().map(|shared| (shared, add(&shared.used)));
+        if own > self.limit {
             return Err(QueryError::OverBudget {
                 limit_bytes: self.limit,
                 what: what.into(),
             });
         }
-        shared.unwrap_or(Ok(()))
+        let Some((shared, all)) = shared else { return Ok(()) };
+        if !shared.has_room(own, all) {
+            self.has_outgrown.store(true, Ordering::Relaxed);
+        }
+        match shared.allows(&self.holder, own, all) {
+            true => Ok(()),
+            false => Err(shared.refusal()),
+        }
     }
 
     pub(super) fn release(&self, bytes: usize) {
         let less = |used: usize| Some(used.saturating_sub(bytes));
-        let before = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let before = self
+            .holder
+            .used
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
         if let (Some(shared), Ok(before)) = (&self.shared, before) {
-            shared.release(before.min(bytes));
+            shared.used.fetch_sub(before.min(bytes), Ordering::Relaxed);
+        }
+    }
+
+    /// Whether the query has to wait before it takes more. It joins the queue if it has grown while memory was short.
+    pub(super) fn must_wait(&self) -> bool {
+        let has_outgrown = self.has_outgrown.load(Ordering::Relaxed);
+        let Some(shared) = self.shared.as_ref().filter(|_| has_outgrown) else {
+            return false;
+        };
+        match self.is_queued.swap(true, Ordering::Relaxed) {
+            true => shared.queue.note_activity(&self.holder),
+            false => shared.queue.join(&self.holder),
+        }
+        let must_wait = match shared.queue.position(&self.holder) {
+            Position::First => false,
+            Position::Behind { first_holds } => {
+                !shared.has_room(self.used(), shared.used().saturating_sub(first_holds))
+            }
+        };
+        if !must_wait {
+            self.has_outgrown.store(false, Ordering::Relaxed);
+        }
+        must_wait
+    }
+
+    /// Blocks while the query [must wait](Self::must_wait), as long as `has_patience` says so.
+    pub(super) fn wait(&self, has_patience: impl Fn() -> Result<bool, QueryError>) -> Result<(), QueryError> {
+        let Some(shared) = &self.shared else { return Ok(()) };
+        if (shared.is_process_full)() {
+            return Err(shared.refusal());
+        }
+        while self.must_wait() {
+            if !has_patience()? {
+                return Err(shared.refusal());
+            }
+            shared.queue.pause();
+        }
+        Ok(())
+    }
+
+    /// Whether the query has no room to grow beside the first one in the queue, or will have none once it is no longer small.
+    pub(super) fn is_short(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| {
+            let own = self.used().max(shared.limit / NEVER_WAITING).max(shared.free);
+            !shared.has_room(own.saturating_add(1), shared.used())
+                && shared.queue.position(&self.holder) != Position::First
+        })
+    }
+
+    /// The query is worked on. It keeps its place in the queue by this, as long as it holds much.
+    pub(super) fn note_work(&self) {
+        if let Some(shared) = &self.shared
+            && self.is_queued.load(Ordering::Relaxed)
+            && !shared.is_small(self.used())
+        {
+            shared.queue.note_activity(&self.holder);
         }
     }
 }
@@ -131,6 +242,11 @@ impl Memory {
 impl Drop for Memory {
     fn drop(&mut self) {
         self.release(usize::MAX);
+        if let Some(shared) = &self.shared
+            && *self.is_queued.get_mut()
+        {
+            shared.queue.leave(&self.holder);
+        }
     }
 }
 
@@ -153,6 +269,58 @@ mod tests {
         assert!(second.reserve(60, "b").is_ok());
         drop((second, small));
         assert_eq!(shared.used(), 0);
+    }
+
+    /// Three queries, the oldest first, that may hold 400 of 1,000 bytes each.
+    fn three() -> [Memory; 3] {
+        let shared = Arc::new(SharedMemory::new(1_000, 400, 1_000, "--memory", None));
+        [(); 3].map(|()| Memory::new(400, Some(shared.clone())))
+    }
+
+    fn waits_after(query: &Memory, bytes: usize) -> bool {
+        query.reserve(bytes, "a test").unwrap();
+        query.must_wait()
+    }
+
+    #[test]
+    fn the_oldest_query_goes_on_while_larger_ones_wait_and_smaller_ones_pass() {
+        let [oldest, next, small] = three();
+        assert!(!waits_after(&next, 200), "there is room");
+        assert!(!waits_after(&oldest, 300));
+        assert!(waits_after(&next, 100));
+        assert!(!waits_after(&small, 50));
+        assert!(!waits_after(&oldest, 100));
+        assert!(next.is_short() && !oldest.is_short());
+        let refused = next.wait(|| Ok(false)).unwrap_err();
+        assert!(refused.to_string().contains("--memory"), "{refused}");
+        drop(oldest);
+        assert!(!next.must_wait());
+    }
+
+    #[test]
+    fn the_oldest_query_gets_its_share_whatever_others_have_taken() {
+        let [oldest, second, third] = three();
+        assert!(!waits_after(&oldest, 300));
+        assert!(waits_after(&second, 400) && waits_after(&third, 400));
+        assert!(!waits_after(&oldest, 100));
+    }
+
+    #[test]
+    fn nobody_waits_in_a_process_that_is_full() {
+        let shared = Arc::new(SharedMemory::new(1_000, 400, 1_000, "--memory", None).waiting_unless(|| true));
+        let [oldest, next] = [(); 2].map(|()| Memory::new(400, Some(shared.clone())));
+        assert!(!waits_after(&oldest, 300) && waits_after(&next, 300));
+        assert!(matches!(next.wait(|| Ok(true)), Err(QueryError::Overloaded(_))));
+    }
+
+    #[test]
+    fn a_query_that_does_nothing_holds_nobody_up() {
+        let [stalled, next, last] = three();
+        assert!(!waits_after(&stalled, 300));
+        assert!(waits_after(&next, 300));
+        let until = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        next.wait(|| Ok(std::time::Instant::now() < until)).unwrap();
+        assert!(waits_after(&last, 300), "one takes its place, not all");
     }
 
     #[test]

@@ -5,6 +5,7 @@
 mod context;
 mod error;
 mod memory;
+mod memory_queue;
 mod sink;
 mod source;
 mod usage;

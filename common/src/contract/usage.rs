@@ -20,10 +20,12 @@ pub enum WaitFor {
     Thread,
     /// The client, which takes the answer slowly
     Client,
+    /// Memory, while older queries hold it
+    Memory,
 }
 
 impl WaitFor {
-    pub const ALL: [Self; 3] = [Self::Place, Self::Thread, Self::Client];
+    pub const ALL: [Self; 4] = [Self::Place, Self::Thread, Self::Client, Self::Memory];
 
     /// The word for it in metrics and answers.
     pub fn name(self) -> &'static str {
@@ -31,6 +33,7 @@ impl WaitFor {
             Self::Place => "place",
             Self::Thread => "thread",
             Self::Client => "client",
+            Self::Memory => "memory",
         }
     }
 }

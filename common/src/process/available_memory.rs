@@ -13,17 +13,26 @@ pub fn memory_beside(taken: u64) -> Option<u64> {
     available_memory().map(|all| all.saturating_sub(taken))
 }
 
+/// Whether the process has taken three quarters of [`available_memory`].
+pub fn is_memory_nearly_full() -> bool {
+    let taken = bytes_in(Path::new("/proc/self/status"), "RssAnon:");
+    taken
+        .zip(available_memory())
+        .is_some_and(|(taken, all)| taken > all / 4 * 3)
+}
+
 fn memory_under(root: &Path) -> Option<u64> {
-    let machine = machine_memory(&root.join("proc/meminfo"));
+    let machine = bytes_in(&root.join("proc/meminfo"), "MemTotal:");
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(|line| group_limit(root, line));
     limits.chain(machine).min()
 }
 
-fn machine_memory(meminfo: &Path) -> Option<u64> {
-    let text = fs::read_to_string(meminfo).ok()?;
-    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = total.trim().strip_suffix("kB")?.trim().parse().ok()?;
+/// Reads a line such as `MemTotal: 1024 kB`.
+fn bytes_in(file: &Path, name: &str) -> Option<u64> {
+    let text = fs::read_to_string(file).ok()?;
+    let size = text.lines().find_map(|line| line.strip_prefix(name))?;
+    let kib: u64 = size.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1_024)
 }
 

@@ -11,7 +11,7 @@ mod service;
 mod signal;
 
 pub use at_once::end_at_once;
-pub use available_memory::{available_memory, memory_beside};
+pub use available_memory::{available_memory, is_memory_nearly_full, memory_beside};
 pub use error::SetupError;
 pub use front::FrontNode;
 pub use program::{Connections, ProgramError, main};

@@ -53,6 +53,7 @@ pub struct Shown {
     pub waited_for_place_seconds: f64,
     pub waited_for_thread_seconds: f64,
     pub waited_for_client_seconds: f64,
+    pub waited_for_memory_seconds: f64,
     pub query: String,
 }
 
@@ -60,7 +61,7 @@ impl Queries {
     pub fn new() -> Arc<Self> {
         describe_histogram!(
             "vt_query_wait_seconds",
-            "how long queries waited, by what for: a place among those that run, a thread, or their client"
+            "how long queries waited, by what for: a place among those that run, a thread, memory, or their client"
         );
         describe_histogram!(
             "vt_query_cpu_seconds",
@@ -145,6 +146,7 @@ impl AtWork {
             waited_for_place_seconds,
             waited_for_thread_seconds,
             waited_for_client_seconds,
+            waited_for_memory_seconds,
             query,
             ..
         } = self.query.shown(self.id);
@@ -158,6 +160,7 @@ impl AtWork {
             waited_for_place_seconds,
             waited_for_thread_seconds,
             waited_for_client_seconds,
+            waited_for_memory_seconds,
             failed,
             query,
             "slow query"
@@ -191,6 +194,7 @@ impl Query {
             waited_for_place_seconds: waited(WaitFor::Place),
             waited_for_thread_seconds: waited(WaitFor::Thread),
             waited_for_client_seconds: waited(WaitFor::Client),
+            waited_for_memory_seconds: waited(WaitFor::Memory),
             query: self.shown_text(),
         }
     }

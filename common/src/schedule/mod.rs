@@ -9,7 +9,8 @@
 //!   steps, be it reading, merging, sorting or freeing. That costs some 50 ns. When the query's piece of time is over, others
 //!   go on instead; when the query is cancelled or late, it returns the error.
 //! - Hold no lock while you call [`give_way`]: others that want it would keep their threads waiting for yours.
-//! - What it holds beside its answer counts by [`hold`], and is given back at the end of each [`part`].
+//! - What it holds beside its answer counts by [`hold`], and is given back at the end of each [`part`]. Where memory is short, a
+//!   query that has grown waits for older ones in [`hold`] and [`give_way`].
 //! - What waits (for a channel, another thread, a client) waits within [`idle`], which leaves the thread's place to others.
 
 mod pool;

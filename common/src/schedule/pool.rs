@@ -121,8 +121,8 @@ impl WorkPool {
         outcome.await.map_err(broken)
     }
 
-    /// Has another thread do `job` for the query that the calling thread works on, when there is one to spare. Called elsewhere,
-    /// it does nothing.
+    /// Has another thread do `job` for the query that the calling thread works on, when there is one to spare and memory for it.
+    /// Called elsewhere, it does nothing.
     pub fn help(&self, job: impl FnOnce() + Send + 'static) {
         if let Some(owner) = work::owner() {
             let owner = Owner {
@@ -130,7 +130,13 @@ impl WorkPool {
                 has_begun: false,
                 ..owner
             };
-            self.queue(owner, Box::new(job));
+            let query = owner.context.clone();
+            let help = move || {
+                if !query.is_short_of_memory() {
+                    job();
+                }
+            };
+            self.queue(owner, Box::new(help));
         }
     }
 

@@ -16,11 +16,11 @@ thread_local! {
     static WORK: RefCell<Option<Work>> = const { RefCell::new(None) };
 }
 
-/// Lets others go on, if the thread has worked on its query for some milliseconds. To be called in every loop that may run for
-/// longer, and without holding a lock; see [the module](super).
+/// Lets others go on, if the thread has worked on its query for some milliseconds, or the query has to wait for memory. To be
+/// called in every loop that may run for longer, and without holding a lock; see [the module](super).
 ///
 /// # Errors
-/// Once the query is cancelled or late. On a thread that works on no query there is none.
+/// Once the query is cancelled or late, or has waited for memory in vain. On a thread that works on no query there is none.
 pub fn give_way() -> Result<(), QueryError> {
     WORK.with_borrow_mut(|work| match work {
         Some(work) => work.give_way(),
@@ -29,7 +29,8 @@ pub fn give_way() -> Result<(), QueryError> {
 }
 
 /// Counts `bytes` more that the query holds for what the thread does, until that [`part`] of its work is over. To be called while a
-/// column is read, and not when all of it is there: by then other threads have read theirs, too.
+/// column is read, and not when all of it is there: by then other threads have read theirs, too. It waits where memory is short, so
+/// no lock may be held.
 ///
 /// # Errors
 /// When the query may not hold as much. On a thread that works on no query there is none.
@@ -38,7 +39,8 @@ pub fn hold(bytes: usize, what: &'static str) -> Result<(), QueryError> {
         Some(work) => {
             // What is refused counts as well, until it is given back.
             work.held += bytes;
-            work.owner.context.reserve(bytes, what)
+            work.owner.context.reserve(bytes, what)?;
+            work.wait_for_memory()
         }
         None => Ok(()),
     })
@@ -174,6 +176,7 @@ pub(super) fn owner() -> Option<Owner> {
 impl Work {
     fn give_way(&mut self) -> Result<(), QueryError> {
         self.owner.context.check()?;
+        self.wait_for_memory()?;
         if Instant::now() < self.until {
             return Ok(());
         }
@@ -191,6 +194,21 @@ impl Work {
         }
         self.begin_piece();
         self.owner.context.check()
+    }
+
+    /// Leaves the place to others for as long as the query may take no more memory.
+    fn wait_for_memory(&mut self) -> Result<(), QueryError> {
+        if !self.owner.context.must_wait_for_memory() {
+            return Ok(());
+        }
+        self.leave();
+        let since = Instant::now();
+        let outcome = self.owner.context.wait_for_memory();
+        if !self.owner.helps {
+            self.owner.context.usage().add_wait(WaitFor::Memory, since.elapsed());
+        }
+        self.come_back();
+        outcome
     }
 
     /// Holds no more than `before` any longer.
@@ -220,6 +238,7 @@ impl Work {
     }
 
     fn begin_piece(&mut self) {
+        self.owner.context.note_work();
         self.until = Instant::now() + queue::piece(self.owner.context.usage().counted());
     }
 

@@ -1,8 +1,9 @@
-//! Many heavy queries at once in a container with 1 GiB, on a host with many CPUs: each is answered or refused, and nobody is
-//! killed. `VT_TEST_CPUS` says how many CPUs the programs count on.
+//! Many heavy queries at once in a container with 1 GiB, on a host with many CPUs: they wait for each other or are refused, and
+//! nobody is killed. `VT_TEST_CPUS` says how many CPUs the programs count on.
 
 use super::bad_input::{PROTOBUF, span};
 use prost::Message;
+use std::ops::Range;
 use std::sync::Barrier;
 use std::thread;
 use tests::cgroup::MemoryGroup;
@@ -11,9 +12,13 @@ use tests::process::{Client, Options, Program, Server};
 
 const GIB: u64 = 1 << 30;
 const QUERIES: usize = 40;
-/// All texts of the spans together are what each query has to hold: some 200 MB.
+/// Each query holds the texts of all spans, and copies of them. With so many it has room alone, and forty need several GiB.
+const FITTING: u64 = 10_000;
+/// With so many, 200 MB, not even one has.
 const SPANS: u64 = 50_000;
 const TEXT: usize = 4_000;
+/// So that it does not matter how fast the machine is.
+const PATIENT: &str = "--search.maxQueryDuration=5m";
 
 /// A flag that has a program count on many CPUs.
 fn threads(flag: &str) -> String {
@@ -22,9 +27,9 @@ fn threads(flag: &str) -> String {
 }
 
 /// Sends spans whose texts differ at their beginning.
-fn load(to: &Client) {
+fn load(to: &Client, ids: Range<u64>) {
     const AT_A_TIME: u64 = 1_000;
-    for first in (0..SPANS).step_by(AT_A_TIME as usize) {
+    for first in ids.step_by(AT_A_TIME as usize) {
         let spans = (first..first + AT_A_TIME).map(|id| {
             let mut span = span(id + 1);
             let text = format!("{id:08}{}", "x".repeat(TEXT));
@@ -38,27 +43,36 @@ fn load(to: &Client) {
     }
 }
 
-/// Asks all at once, and gives the statuses of the answers.
-fn ask_at_once(client: &Client) -> Vec<u16> {
+/// Has all at once group the spans by their texts, of which there are so many. Gives the number of answers; the others are told why
+/// they get none.
+fn answered_at_once(client: &Client, texts: u64) -> usize {
     let together = Barrier::new(QUERIES);
-    let ask = |number: usize| {
-        // What is asked differs, so that no answer serves two.
-        let path = format!(
-            "/select/logsql/query?query=*|uniq+by+(span_attr:text)|limit+{}",
-            number + 1
-        );
+    let ask = || {
         together.wait();
-        let (status, body) = client.get(&path);
-        let says_why = ["memory", "time limit", "too many queries"]
-            .iter()
-            .any(|why| body.contains(why));
-        assert!(status == 200 || says_why, "{status}: {body}");
+        let (status, body) =
+            client.get("/select/logsql/query?query=*|stats+by+(%22span_attr:text%22)+count()+n|stats+count()+texts");
+        let says_why = ["memory", "time limit"].iter().any(|why| body.contains(why));
+        match status {
+            200 => assert_eq!(body, format!("{{\"texts\":\"{texts}\"}}\n")),
+            _ => assert!(says_why, "{status}: {body}"),
+        }
         status
     };
-    thread::scope(|scope| {
-        let asking: Vec<_> = (0..QUERIES).map(|number| scope.spawn(move || ask(number))).collect();
+    let statuses: Vec<u16> = thread::scope(|scope| {
+        let asking: Vec<_> = (0..QUERIES).map(|_| scope.spawn(ask)).collect();
         asking.into_iter().map(|one| one.join().expect("an answer")).collect()
-    })
+    });
+    println!("statuses with {texts} texts: {statuses:?}");
+    statuses.into_iter().filter(|status| *status == 200).count()
+}
+
+/// First queries that fit one by one, then such that do not.
+fn ask_heavily(insert: &Client, select: &Client) {
+    load(insert, 0..FITTING);
+    let answered = answered_at_once(select, FITTING);
+    assert!(answered > QUERIES / 2, "{answered} of {QUERIES} were answered");
+    load(insert, FITTING..SPANS);
+    answered_at_once(select, SPANS);
 }
 
 /// Whoever asks next is answered as if nothing had been.
@@ -72,20 +86,19 @@ fn assert_unharmed(client: &Client, groups: &[&MemoryGroup], servers: &[&Server]
 }
 
 #[test]
-fn a_single_node_survives_heavy_queries() {
+fn a_single_node_answers_most_heavy_queries() {
     let Some(group) = MemoryGroup::new(GIB) else { return };
     let server = Options::default()
         .prefix(group.prefix())
         .flag(threads("storage.queryThreads"))
+        .flag(PATIENT)
         .start();
-    load(&server);
-    let statuses = ask_at_once(&server);
-    println!("statuses: {statuses:?}");
+    ask_heavily(&server, &server);
     assert_unharmed(&server, &[&group], &[&server]);
 }
 
 #[test]
-fn storage_and_select_nodes_survive_heavy_queries() {
+fn storage_and_select_nodes_answer_most_heavy_queries() {
     let (Some(of_storage), Some(of_select)) = (MemoryGroup::new(GIB), MemoryGroup::new(GIB)) else {
         return;
     };
@@ -100,9 +113,8 @@ fn storage_and_select_nodes_survive_heavy_queries() {
         .prefix(of_select.prefix())
         .flag(&known)
         .flag(threads("search.queryThreads"))
+        .flag(PATIENT)
         .start();
-    load(&insert);
-    let statuses = ask_at_once(&select);
-    println!("statuses: {statuses:?}");
+    ask_heavily(&insert, &select);
     assert_unharmed(&select, &[&of_storage, &of_select], &[&storage, &select]);
 }

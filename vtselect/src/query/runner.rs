@@ -7,7 +7,7 @@ use crate::SelectConfig;
 use crate::http::Params;
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
 use common::ids::TenantId;
-use common::process::memory_beside;
+use common::process::{is_memory_nearly_full, memory_beside};
 use common::query::{Answer, Plan};
 use common::running::{Caller, Queries};
 use common::schedule::WorkPool;
@@ -74,7 +74,8 @@ impl QueryRunner {
         let most = config.concurrent_requests();
         let (all, each) = (config.search_max_memory, config.search_max_memory_per_query);
         let room = memory_beside(config.memory_of_others);
-        let memory = SharedMemory::new(all.as_usize(), each.as_usize(), most, "--search.maxMemory", room);
+        let memory = SharedMemory::new(all.as_usize(), each.as_usize(), most, "--search.maxMemory", room)
+            .waiting_unless(is_memory_nearly_full);
         tracing::info!(
             all = memory.limit(),
             each = memory.per_query(),

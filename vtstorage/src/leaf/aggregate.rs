@@ -145,6 +145,8 @@ impl RunningAggregation {
                 for head in self.heads.iter().skip(first).take(HEADS_PER_PART) {
                     let rows = self.query.head_rows(head)?;
                     part_of_work(|| self.add(&mut all, &mut Reader::Head(head, rows)))?;
+                    // The next one may have to wait for memory, with what this one has added.
+                    all.account(&self.query.context)?;
                 }
             }
         }

@@ -9,7 +9,7 @@ use axum::Router;
 use common::cluster::{ClusterState, NodeId, Notice, PeerNode, ReplicaWrite, StoreFigures};
 use common::contract::{QueryError, SharedMemory, WriteError};
 use common::http::{Lifecycle, Phase};
-use common::process::memory_beside;
+use common::process::{is_memory_nearly_full, memory_beside};
 use common::rpc::proto;
 use common::rpc::proto::storage_server::{Storage, StorageServer};
 use common::rpc::proto::{
@@ -96,7 +96,8 @@ impl StorageService {
         let (all, each) = (config.storage_max_query_memory, config.storage_max_memory_per_query);
         let writes = config.storage_max_write_bytes_in_flight;
         let room = memory_beside(writes.bytes().saturating_add(config.head_bytes));
-        let memory = SharedMemory::new(bytes(all), bytes(each), queries, "--storage.maxQueryMemory", room);
+        let memory = SharedMemory::new(bytes(all), bytes(each), queries, "--storage.maxQueryMemory", room)
+            .waiting_unless(is_memory_nearly_full);
         tracing::info!(
             all = memory.limit(),
             each = memory.per_query(),

@@ -42,11 +42,13 @@ impl Converter {
         // Depth is bounded here, by MAX_VALUE_DEPTH; skipping unknown fields does not recurse.
         json.disable_recursion_limit();
         if let Err(error) = json.deserialize_any(Root(&mut self)) {
-            return Err(JsonError(format!("{}{error}", self.path_text())));
+            return Err(JsonError(self.path_text() + &crate::text::json_error(text, &error)));
         }
         match json.end() {
             Ok(()) => Ok((self.out.finish(), self.left_out)),
-            Err(error) => Err(JsonError(self.path_text() + &crate::text::json_error(text, &error))),
+            Err(error) => Err(JsonError(format!(
+                "{error}: a request is one JSON object; of a file with one in each line, send each line by itself"
+            ))),
         }
     }
 

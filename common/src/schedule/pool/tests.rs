@@ -1,4 +1,5 @@
 use super::*;
+use crate::contract::SharedMemory;
 use crate::schedule::{give_way, hold, idle, part};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -116,6 +117,32 @@ fn others_help_with_a_query_and_what_all_use_is_counted() {
     is_done.recv().unwrap();
     drop(pool);
     assert!(query.usage().cpu() > Duration::ZERO);
+}
+
+#[tokio::test]
+async fn queries_that_do_not_fit_together_are_done_one_after_the_other() {
+    const QUERIES: usize = 8;
+    let pool = WorkPool::new("test", 2).unwrap();
+    let memory = Arc::new(SharedMemory::new(1_000, 500, 1_000, "--memory", None));
+    let begun = Arc::new(AtomicUsize::new(0));
+    let ask = async |_| {
+        let query = QueryContext::sharing(LIMIT, usize::MAX, memory.clone());
+        let begun = begun.clone();
+        let work = move || {
+            begun.fetch_add(1, Ordering::Relaxed);
+            while begun.load(Ordering::Relaxed) < QUERIES {
+                give_way()?;
+            }
+            for _ in 0..500 {
+                hold(1, "a test")?;
+                idle(std::thread::yield_now);
+            }
+            Ok::<_, QueryError>(())
+        };
+        pool.done(TENANT, &query, work).await.unwrap()
+    };
+    let outcomes = futures::future::join_all((0..QUERIES).map(ask)).await;
+    assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
 }
 
 #[tokio::test]
