@@ -1,5 +1,5 @@
-//! How flags are written here: as those of the other programs, with one or two dashes, and also as environment variables
-//! `VT_<flag>` in any case.
+//! How flags are written here: as those of the other programs, with one or two dashes, anywhere in the line, and also as
+//! environment variables `VT_<flag>` in any case.
 
 use clap::{Arg, Command};
 use std::ffi::{OsStr, OsString};
@@ -35,6 +35,55 @@ pub(crate) fn with_two_dashes(command: &Command, arguments: impl Iterator<Item =
             false => argument,
         })
         .collect()
+}
+
+/// The line with the program's name first, then the flags of `command`, then the words.
+///
+/// clap's own global flags are judged for each subcommand apart: `--username` before a word would miss `--passwordFile` behind it, and
+/// a second `--addr` would replace the first.
+pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsString> {
+    let mut line = line.into_iter();
+    let mut flags: Vec<OsString> = line.next().into_iter().collect();
+    let (mut words, mut help) = (Vec::new(), None);
+    while let Some(argument) = line.next() {
+        if argument == "--" {
+            words.extend(line.by_ref());
+        } else if argument == "--help" || argument == "-h" {
+            help = Some(argument);
+        } else if !looks_like_flag(&argument) {
+            words.push(argument);
+        } else if !takes_value(command, &argument) {
+            flags.push(argument);
+        } else if let Some(value) = line.next() {
+            flags.extend([argument, value]);
+        } else {
+            // Without the words, of which the first would be taken for the missing value.
+            flags.push(argument);
+            return flags;
+        }
+    }
+    // Behind the commands, which clap does not look for after `--`.
+    let plain = words.iter().take_while(|word| !looks_like_flag(word)).count();
+    let marked = words.split_off(plain);
+    let mark = (!marked.is_empty()).then(|| OsString::from("--"));
+    flags
+        .into_iter()
+        .chain(words)
+        .chain(help)
+        .chain(mark)
+        .chain(marked)
+        .collect()
+}
+
+fn looks_like_flag(argument: &OsStr) -> bool {
+    argument.len() > 1 && argument.as_encoded_bytes().starts_with(b"-")
+}
+
+/// Whether the next argument is the value of this one.
+fn takes_value(command: &Command, argument: &OsStr) -> bool {
+    let name = argument.to_str().and_then(|text| text.strip_prefix("--"));
+    let mut flags = command.get_arguments();
+    name.is_some() && flags.any(|flag| flag.get_long() == name && flag.get_action().takes_values())
 }
 
 /// Word processors and web pages make one long dash of two.

@@ -4,6 +4,7 @@
 
 mod answer;
 mod ask;
+mod commands;
 mod connection;
 mod flags;
 mod order;
@@ -13,74 +14,14 @@ mod words;
 
 use answer::Answer;
 use ask::AskError;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, ValueEnum};
-use connection::{Caller, ConnectionConfig, ConnectionError};
-use order::{BadArguments, Order, Request, Warning};
+use commands::Arguments;
+use connection::{Caller, ConnectionError};
+use order::{Order, Request, Warning};
 use snapshots::{SnapshotError, SnapshotOrder};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
-
-/// Shows and changes the state of a cluster.
-///
-/// Flags can also be set by environment variables, as VT_<flag>.
-#[derive(Parser, Debug)]
-#[command(name = "vtctl", version, about, after_long_help = words::explained())]
-struct Arguments {
-    /// What to show or to do
-    #[arg(value_enum)]
-    what: What,
-    /// For join, drain, remove and repair: the id or address of a node (for repair also: majority, or accept-loss). For
-    /// transfers: pause or resume. For settings: replication_factor=COPIES, retention=PERIOD, today=DAY or kept_from=DAY.
-    /// For snapshot: create [NAME], list, or delete NAME. For queries: end ID. For get and post: a path
-    #[arg(value_name = "ARGUMENT")]
-    arguments: Vec<String>,
-    /// Apply the change. Without this flag, vtctl only says what would happen
-    #[arg(long)]
-    yes: bool,
-    /// Address of a storage node, as host:port, or as a URL with http:// or https://. Of several addresses, separated by
-    /// commas, the first that answers is used
-    #[arg(long, default_value = "127.0.0.1:10491", value_delimiter = ',', value_name = "ADDR")]
-    addr: Vec<String>,
-    /// Print the node's answer in JSON
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    connection: ConnectionConfig,
-}
-
-#[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
-enum What {
-    /// Show the state of the cluster and of the asked node
-    Status,
-    /// List the storage nodes
-    Members,
-    /// List which nodes hold which slots
-    Slots,
-    /// Show or change the settings of the whole cluster
-    Settings,
-    /// Show how spans move between nodes and how much is left; pause or resume that
-    Transfers,
-    /// Show the consensus (Raft) as the asked node sees it
-    Raft,
-    /// Stop draining a node, and keep it
-    Join,
-    /// Move all spans off a node. It then leaves the cluster
-    Drain,
-    /// Remove a node that holds no spans
-    Remove,
-    /// Replace a node that is away, go on after most voters have lost their disks, or accept that spans are lost
-    Repair,
-    /// List the running queries of the asked program (vtselect, vtsingle or a storage node), or end one
-    Queries,
-    /// Create, list or delete snapshots on all members, for backups
-    Snapshot,
-    /// Print what the node answers at a path, such as /metrics. Useful where there is no curl
-    Get,
-    /// Send the standard input to a path as it is, in JSON, and print the answer
-    Post,
-}
 
 /// Why there is nothing to show, or something went wrong.
 #[derive(Debug, thiserror::Error)]
@@ -91,8 +32,6 @@ enum Failed {
     Ask(#[from] ask::AskError),
     #[error(transparent)]
     Snapshots(#[from] SnapshotError),
-    #[error(transparent)]
-    Arguments(#[from] BadArguments),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotSure(String),
     /// Said after what was done is shown
@@ -105,34 +44,18 @@ enum Failed {
 }
 
 fn main() -> ExitCode {
-    match run(&arguments(), &mut io::stdout().lock()) {
+    let variables: Vec<OsString> = std::env::vars_os().map(|(name, _)| name).collect();
+    // Wrong arguments end the process with status 2.
+    let arguments = Arguments::read(std::env::args_os(), &variables).unwrap_or_else(|error| error.exit());
+    match run(&arguments, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         // Whoever reads the output has seen enough.
         Err(Failed::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failed) => {
             let _ = writeln!(io::stderr(), "vtctl: {failed}");
-            failed.status().into()
+            ExitCode::FAILURE
         }
     }
-}
-
-impl Failed {
-    /// The exit status: 2 where the arguments are wrong, as where [`arguments`] refuses them.
-    fn status(&self) -> u8 {
-        match self {
-            Self::Arguments(_) => 2,
-            _ => 1,
-        }
-    }
-}
-
-/// Those of this process; ends it where they are wrong.
-fn arguments() -> Arguments {
-    let names: Vec<OsString> = std::env::vars_os().map(|(name, _)| name).collect();
-    let command = flags::by_environment(Arguments::command(), &names);
-    let given = flags::with_two_dashes(&command, std::env::args_os());
-    let matches = command.get_matches_from(given);
-    Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 fn run(arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
@@ -144,9 +67,9 @@ fn run(arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
 }
 
 async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
-    let given: Vec<&str> = arguments.arguments.iter().map(String::as_str).collect();
     let addrs = &arguments.addr;
-    let body = match order::request(arguments.what, &given, &by_the_time())? {
+    let body = match order::request(&arguments.command, &by_the_time()) {
+        Request::Completions(shell) => return Ok(out.write_all(&commands::completions(shell))?),
         Request::Question(path) => ask::ask(caller, addrs, path).await?,
         Request::Get(path) => {
             let text = ask::ask(caller, addrs, &path).await?;
@@ -220,21 +143,9 @@ fn by_the_time() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use commands::tests::typed;
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
-
-    #[test]
-    fn the_arguments_are_sound() {
-        Arguments::command().debug_assert();
-    }
-
-    /// Servers ignore variables that are exported for this program, if `common` knows them.
-    #[test]
-    fn the_servers_know_which_flags_are_those_of_vtctl() {
-        let command = Arguments::command();
-        let flags: std::collections::BTreeSet<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-        assert_eq!(flags, common::config::FLAGS_OF_VTCTL.iter().copied().collect());
-    }
 
     /// Answers one request with `status` and `body`; returns its address and, when joined, the request's first line.
     fn node(status: u16, body: &'static str) -> (String, std::thread::JoinHandle<String>) {
@@ -259,14 +170,14 @@ mod tests {
         "127.0.0.1:1".to_owned()
     }
 
+    fn asking(addr: &[String], line: &str) -> Arguments {
+        typed(&format!("{line} --addr {}", addr.join(","))).unwrap()
+    }
+
     fn members(addr: &[String], json: bool) -> Result<String, Failed> {
         let arguments = Arguments {
-            what: What::Members,
-            arguments: Vec::new(),
-            yes: false,
-            addr: addr.to_vec(),
             json,
-            connection: ConnectionConfig::default(),
+            ..asking(addr, "members")
         };
         let mut out = Vec::new();
         run(&arguments, &mut out)?;
@@ -284,14 +195,7 @@ mod tests {
     #[test]
     fn what_is_dangerous_is_done_with_yes_only() {
         let (addr, asked) = node(200, r#"{"effect":"n1:1 will be emptied."}"#);
-        let mut arguments = Arguments {
-            what: What::Drain,
-            arguments: vec!["n1:1".to_owned()],
-            yes: false,
-            addr: vec![addr],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let mut arguments = asking(&[addr], "drain n1:1");
         let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
         assert!(
             refused.contains("--yes") && refused.starts_with("n1:1 will"),
@@ -309,14 +213,7 @@ mod tests {
     #[test]
     fn a_trial_run_says_what_the_node_refuses() {
         let refused = |status, answer: &'static str| {
-            let arguments = Arguments {
-                what: What::Remove,
-                arguments: vec!["127.0.0.1:9".to_owned()],
-                yes: false,
-                addr: vec![node(status, answer).0],
-                json: false,
-                connection: ConnectionConfig::default(),
-            };
+            let arguments = asking(&[node(status, answer).0], "remove 127.0.0.1:9");
             run(&arguments, &mut Vec::new()).unwrap_err().to_string()
         };
         let unknown = refused(
@@ -340,14 +237,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mute = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || drop(listener.accept()));
-        let arguments = Arguments {
-            what: What::Join,
-            arguments: vec!["n1:1".to_owned()],
-            yes: true,
-            addr: vec![nobody(), mute.clone(), node(200, r#"{"version":7}"#).0],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let arguments = asking(
+            &[nobody(), mute.clone(), node(200, r#"{"version":7}"#).0],
+            "join n1:1 --yes",
+        );
         let failed = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
         assert!(failed.starts_with(&mute) && failed.contains("not known"), "{failed}");
     }
@@ -357,14 +250,10 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mute = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || drop(listener.accept()));
-        let arguments = Arguments {
-            what: What::Settings,
-            arguments: vec!["retention=3d".to_owned()],
-            yes: false,
-            addr: vec![mute, node(200, r#"{"effect":"Spans will be deleted."}"#).0],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let arguments = asking(
+            &[mute, node(200, r#"{"effect":"Spans will be deleted."}"#).0],
+            "settings retention=3d",
+        );
         let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
         assert!(refused.starts_with("Spans will be deleted.\n"), "{refused}");
     }
@@ -372,38 +261,10 @@ mod tests {
     #[test]
     fn the_node_says_what_a_shorter_retention_deletes() {
         let (addr, asked) = node(200, r#"{"effect":"Spans will be deleted."}"#);
-        let arguments = Arguments {
-            what: What::Settings,
-            arguments: vec!["retention=3d".to_owned()],
-            yes: false,
-            addr: vec![addr],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let arguments = asking(&[addr], "settings retention=3d");
         let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
         assert!(refused.starts_with("Spans will be deleted.\n"), "{refused}");
         assert_eq!(asked.join().unwrap(), "POST /cluster/settings HTTP/1.1");
-    }
-
-    #[test]
-    fn the_exit_status_tells_wrong_arguments_from_what_failed() {
-        let status = |what: What, argument: &str, addr: String| {
-            let arguments = Arguments {
-                what,
-                arguments: vec![argument.to_owned()],
-                yes: false,
-                addr: vec![addr],
-                json: false,
-                connection: ConnectionConfig::default(),
-            };
-            run(&arguments, &mut Vec::new()).unwrap_err().status()
-        };
-        assert_eq!(status(What::Transfers, "stop", nobody()), 2);
-        assert_eq!(status(What::Settings, "retentionPeriod=3d", nobody()), 2);
-        assert_eq!(status(What::Settings, "retention=long", node(400, "no period").0), 1);
-        assert_eq!(status(What::Settings, "retention=3d", node(503, "no cluster yet").0), 1);
-        assert_eq!(status(What::Settings, "retention=3d", nobody()), 1);
-        assert_eq!(status(What::Drain, "n1:1", nobody()), 1, "for want of --yes");
     }
 
     /// The output of a program whose reader has gone, as `head` goes when it has seen enough.
@@ -422,28 +283,14 @@ mod tests {
     #[test]
     fn a_snapshot_that_was_not_made_is_a_failure_also_without_a_reader() {
         let members: &'static str = format!(r#"{{"members":[{{"id":"a1","addr":"{}"}}]}}"#, nobody()).leak();
-        let arguments = Arguments {
-            what: What::Snapshot,
-            arguments: vec!["create".to_owned(), "monday".to_owned()],
-            yes: false,
-            addr: vec![node(200, members).0],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let arguments = asking(&[node(200, members).0], "snapshot create monday");
         let failed = run(&arguments, &mut WithoutReader).unwrap_err().to_string();
         assert_eq!(failed, "monday was not made on 1 of 1 members");
     }
 
     #[test]
     fn an_answer_without_content_is_a_good_one() {
-        let arguments = Arguments {
-            what: What::Get,
-            arguments: vec!["/ping".to_owned()],
-            yes: false,
-            addr: vec![node(204, "").0],
-            json: false,
-            connection: ConnectionConfig::default(),
-        };
+        let arguments = asking(&[node(204, "").0], "get /ping");
         run(&arguments, &mut Vec::new()).unwrap();
     }
 
