@@ -5,28 +5,64 @@ use clap::{Arg, Args, Command};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// A section per help heading, each with a table of flag, default and description, flags by name.
-pub fn flags_markdown<C: Args>(command: Command) -> String {
-    let command = command_of::<C>(command);
-    let mut sections: BTreeMap<&str, BTreeMap<&str, &Arg>> = BTreeMap::new();
-    for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
-        if let Some(name) = arg.get_long() {
-            sections
-                .entry(arg.get_help_heading().unwrap_or("Other"))
-                .or_default()
-                .insert(name, arg);
+/// One table for several programs. A flag has one row, or one for each default and meaning where programs differ.
+#[derive(Default, Debug)]
+pub struct FlagTable {
+    programs: usize,
+    /// By the flag's name in lower case, so that it stands where a reader looks for it
+    rows: BTreeMap<String, Vec<Row>>,
+}
+
+#[derive(Debug)]
+struct Row {
+    name: String,
+    programs: Vec<String>,
+    default: String,
+    meaning: String,
+}
+
+impl FlagTable {
+    /// Adds the flags of a program.
+    #[must_use]
+    pub fn with<C: Args>(mut self, command: Command) -> Self {
+        let command = command_of::<C>(command);
+        self.programs += 1;
+        for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
+            let Some(name) = arg.get_long() else { continue };
+            let (program, default, meaning) = (command.get_name().to_owned(), default_of(arg), meaning(arg));
+            let rows = self.rows.entry(name.to_lowercase()).or_default();
+            match rows
+                .iter_mut()
+                .find(|row| row.default == default && row.meaning == meaning)
+            {
+                Some(row) => row.programs.push(program),
+                None => rows.push(Row {
+                    name: name.to_owned(),
+                    programs: vec![program],
+                    default,
+                    meaning,
+                }),
+            }
         }
+        self
     }
-    let mut text = String::new();
-    for (heading, flags) in sections {
-        // Writing to a String cannot fail.
-        let _ = writeln!(text, "**{heading}**\n\n| Flag | Default | Meaning |\n|---|---|---|");
-        for (name, arg) in flags {
-            let _ = writeln!(text, "| `--{name}` | {} | {} |", default_of(arg), meaning(arg));
+
+    pub fn markdown(&self) -> String {
+        let mut text = "| Flag | Programs | Default | Meaning |\n|---|---|---|---|\n".to_owned();
+        for row in self.rows.values().flatten() {
+            let programs = match row.programs.len() == self.programs {
+                true => "all".to_owned(),
+                false => row.programs.join(", "),
+            };
+            // Writing to a String cannot fail.
+            let _ = writeln!(
+                text,
+                "| `--{}` | {programs} | {} | {} |",
+                row.name, row.default, row.meaning
+            );
         }
-        text.push('\n');
+        text
     }
-    text
 }
 
 /// The names of all flags but those that every program has for its configuration.

@@ -53,7 +53,7 @@ pub use effective::{EffectiveFlag, EffectiveFlags, Source};
 pub use error::ConfigError;
 pub use listen_addr::ListenAddr;
 pub use loader::{Loaded, load, load_or_exit};
-pub use markdown::{flag_names, flags_markdown};
+pub use markdown::{FlagTable, flag_names};
 pub use masked::without_secrets;
 pub use other_programs::{FLAGS_OF_SERVERS, FLAGS_OF_VTCTL};
 pub use period::Period;

@@ -305,16 +305,21 @@ fn help_lists_flags_with_defaults_and_variables() {
 
 #[test]
 fn the_documentation_has_a_row_per_flag() {
-    let text = flags_markdown::<SampleConfig>(Command::new("sample"));
-    assert!(text.contains("**Configuration**"), "{text}");
-    assert!(
-        text.contains("| `--retentionPeriod` | `7d` | How long spans are kept |\n"),
-        "{text}"
-    );
-    assert!(
-        text.contains("| `--insert.disable` | `false` | Refuse everything \\| always |\n"),
-        "{text}"
-    );
+    #[derive(clap::Args)]
+    struct OtherConfig {
+        /// How long spans are kept
+        #[arg(long = "retentionPeriod", default_value = "1d")]
+        retention_period: String,
+    }
+    let table = FlagTable::default().with::<SampleConfig>(Command::new("sample"));
+    let text = table.with::<OtherConfig>(Command::new("other")).markdown();
+    for rows in [
+        "| `--envflag.prefix` | all | `VT_` |",
+        "| `--insert.disable` | sample | `false` | Refuse everything \\| always |\n",
+        "| `--retentionPeriod` | sample | `7d` | How long spans are kept |\n| `--retentionPeriod` | other | `1d` |",
+    ] {
+        assert_eq!(text.matches(rows).count(), 1, "{rows} in {text}");
+    }
     assert!(text.contains(". One of `interval`, `always`, `off` |"), "{text}");
 }
 
