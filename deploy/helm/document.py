@@ -189,11 +189,13 @@ def idle(chart: str) -> Iterator[str]:
     components = [component for component, _ in groups(chart) if component]
     common = [path for path, at in paths.items() if set(at) == set(components)]
     names = sorted(set(components))
-    yield f"in {', '.join(f'`{name}`' for name in names)}: {', '.join(f'`{path}`' for path in common)}"
+    # With their whole paths: `fullnameOverride` at the top does have an effect.
+    prefix = names[0] if len(names) == 1 else "COMPONENT"
+    whose = "" if len(names) == 1 else f" (`COMPONENT` is one of {', '.join(f'`{name}`' for name in names)})"
+    yield ", ".join(f"`{prefix}.{path}`" for path in common) + whose
     for name in names:
-        own = [path for path, at in paths.items() if name in at and path not in common]
-        if own:
-            yield f"in `{name}`: {', '.join(f'`{path}`' for path in own)}"
+        if own := [path for path, at in paths.items() if name in at and path not in common]:
+            yield ", ".join(f"`{name}.{path}`" for path in own)
     yield "listeners in `http` beside the primary one"
 
 

@@ -11,6 +11,8 @@ use tokio::time::timeout;
 /// How long the cluster may take to hear that this node stops.
 const FAREWELL: Duration = Duration::from_secs(1);
 
+const UNTOLD: &str = "stopping without having told the cluster: writes may wait until its lease ends";
+
 impl ClusterNode {
     /// Leaves the lead to another voter, if this node has it: to be called before it stops, while others reach it. Returns
     /// after a bounded time, with the new leader if there is one.
@@ -37,8 +39,8 @@ impl ClusterNode {
         };
         match timeout(FAREWELL, told).await {
             Ok(Ok(())) => tracing::info!("the cluster knows that this node stops"),
-            Ok(Err(error)) => tracing::warn!(%error, "the cluster does not know that this node stops"),
-            Err(_) => tracing::warn!("the cluster does not know in time that this node stops"),
+            Ok(Err(error)) => tracing::warn!(%error, "{UNTOLD}"),
+            Err(_) => tracing::warn!(error = "no answer in time", "{UNTOLD}"),
         }
     }
 

@@ -63,7 +63,7 @@ fn answer(done: Result<Value, SnapshotError>) -> Response {
         SnapshotError::Exists(_) => StatusCode::CONFLICT,
         SnapshotError::Unsettled => StatusCode::SERVICE_UNAVAILABLE,
         SnapshotError::Storage(_) | SnapshotError::Io(_) => {
-            tracing::error!(%error, "a request about snapshots failed");
+            tracing::error!(%error, "cannot create, list or delete snapshots");
             StatusCode::INTERNAL_SERVER_ERROR
         }
     };
