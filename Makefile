@@ -7,7 +7,12 @@ in_env := scripts/with-env.sh
 
 quick := $(CARGO_TARGET_DIR)/quick
 
-.PHONY: help build package print-bin-dir test bench demo demo-cluster fix setup setup-test
+# Of `release`; docs/releasing.md explains them.
+OUT = dist
+REGISTRY =
+TAG =
+
+.PHONY: help build package release print-bin-dir test bench demo demo-cluster fix setup setup-test
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -17,6 +22,10 @@ build: setup ## build all programs for release
 
 package: build ## make a .deb and a .tar.gz of the programs
 	$(in_env) scripts/package.sh "$(CARGO_TARGET_DIR)/release" "$(CARGO_TARGET_DIR)/packages"
+
+release: ## make packages, image, charts and checksums of this commit, in dist
+	@scripts/setup.sh release
+	$(in_env) scripts/release/make.sh "$(OUT)" "$(REGISTRY)" "$(TAG)"
 
 print-bin-dir: ## print the folder that `build` puts the programs into
 	@echo "$(CARGO_TARGET_DIR)/release"

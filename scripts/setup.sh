@@ -3,8 +3,9 @@
 # when root), rustfmt and clippy, RocksDB, and a Python environment for the end-to-end tests. Does only what is
 # missing, says nothing when all is there.
 #
-#   setup.sh build   what a build needs
-#   setup.sh test    that, and what the checks and end-to-end tests need
+#   setup.sh build    what a build needs
+#   setup.sh release  that, and what packages and the image are made with
+#   setup.sh test     both, and what the checks and end-to-end tests need
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -31,6 +32,16 @@ install_packages() {
 
 need_component() {
   cargo "$1" --version >/dev/null 2>&1 || rustup component add "$2" >&2 || die "no cargo $1: add the component $2"
+}
+
+# Elsewhere than on Debian and its relatives, `make release` says what it misses, and its tests are skipped.
+release_tools() {
+  need_commands git:git python3:python3
+  command -v dpkg >/dev/null || return 0
+  need_commands dpkg-shlibdeps:dpkg-dev
+  if [ ! -d /usr/share/ca-certificates/mozilla ] || [ ! -e /usr/share/zoneinfo/UTC ]; then
+    install_packages ca-certificates tzdata || die 'missing: the Debian packages ca-certificates and tzdata'
+  fi
 }
 
 # A virtual environment with the packages of tests/requirements.txt, one for each content of that file.
@@ -96,8 +107,9 @@ browser_tests() {
 command -v cargo >/dev/null || die "no cargo: install Rust (https://rustup.rs)"
 need_commands gcc:gcc g++:g++ ar:binutils flock:util-linux
 [ "$(uname -s)" != Linux ] || "$root/scripts/rocksdb.sh"
+case $goal in release | test) release_tools ;; esac
 if [ "$goal" = test ]; then
-  need_commands curl:curl git:git python3:python3 shellcheck:shellcheck
+  need_commands curl:curl shellcheck:shellcheck
   need_component fmt rustfmt
   need_component clippy clippy
   python_environment

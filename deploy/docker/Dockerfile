@@ -1,5 +1,6 @@
 # syntax=docker/dockerfile:1
 # One image with all programs, for amd64 and arm64: docker build -f deploy/docker/Dockerfile -t vt/vt:0.3.0 .
+# `make release` makes a smaller one without Docker (scripts/release/image.py): keep both alike.
 # The RocksDB library and cargo's outputs stay in a cache of the builder, so that a second build compiles what has changed.
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
@@ -25,5 +26,7 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 USER 1000:1000
 VOLUME /storage
 EXPOSE 4317 10428 10471 10481 10491
+HEALTHCHECK --interval=10s --timeout=10s --start-period=120s \
+  CMD ["vtctl", "get", "/health", "--addr=127.0.0.1:10428,127.0.0.1:10491,127.0.0.1:10481,127.0.0.1:10471"]
 # vtsingle, unless another program is named.
 CMD ["/usr/local/bin/vtsingle", "--storageDataPath=/storage"]

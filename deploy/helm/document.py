@@ -136,11 +136,11 @@ def readme(chart: pathlib.Path, text: str, values: Json) -> str:
 
 {head}
 
-There is no published image yet: build one, and push it to your registry.
+There is no published image yet: [make one](../../../docs/releasing.md), and push it to your registry.
 
 ```sh
-docker build -f deploy/docker/Dockerfile -t registry.example/vt/vt:{about["appVersion"]} .
-docker push registry.example/vt/vt:{about["appVersion"]}
+make release REGISTRY=registry.example
+docker load -i dist/vt-{about["appVersion"]}-image-amd64.tar && docker push registry.example/vt/vt:{about["appVersion"]}
 helm install traces deploy/helm/{about["name"]} --namespace tracing --create-namespace --set global.image.registry=registry.example
 ```
 

@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${VT_BIN_DIR:?the folder of the built programs}"
 
 if command -v shellcheck >/dev/null; then
-  shellcheck -x scripts/*.sh tests/e2e/*.sh
+  shellcheck -x scripts/*.sh scripts/release/*.sh tests/e2e/*.sh
 else
   printf '\n*** SKIPPED: the check of the scripts, for want of shellcheck (Debian package)\n\n' >&2
 fi

@@ -10,13 +10,13 @@ use std::process::{Command, Stdio};
 /// # Panics
 /// When the script that builds them cannot be run.
 pub fn programs(commit: &str) -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/release.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/earlier-programs.sh");
     let built = Command::new(script)
         .arg(commit)
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()
-        .expect("run scripts/release.sh");
+        .expect("run scripts/earlier-programs.sh");
     if !built.status.success() {
         let line = format!("\n*** SKIPPED: tests with the programs of {commit}, for the reason above\n\n");
         // Past the harness, which hides what a test prints that passes.

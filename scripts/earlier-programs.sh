@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release.sh COMMIT: builds the programs of an earlier commit of this repository, once, and prints the folder that they are in.
+# earlier-programs.sh COMMIT: builds the programs of an earlier commit of this repository, once, and prints the folder that they are in.
 # Tests run them beside today's programs. What today's build has compiled of other crates is used again, which leaves a minute
 # or two.
 set -euo pipefail
@@ -7,7 +7,7 @@ set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=${VT_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/vt}
 
-die() { printf 'release.sh: %s\n' "$*" >&2; exit 1; }
+die() { printf 'earlier-programs.sh: %s\n' "$*" >&2; exit 1; }
 
 [ $# = 1 ] || die 'name a commit'
 commit=$(git -C "$root" rev-parse --verify --quiet "$1^{commit}") ||
@@ -21,7 +21,7 @@ fi
 if [ ! -d "$programs" ]; then
   today=${CARGO_TARGET_DIR:-$cache/target}
   mkdir -p "$today"
-  scratch=$(mktemp -d "$today/release.XXXXXX")
+  scratch=$(mktemp -d "$today/earlier.XXXXXX")
   trap 'rm -rf "$scratch"' EXIT
   mkdir -p "$scratch/source" "$scratch/programs" "$scratch/target/debug"
   git -C "$root" archive "$commit" | tar -x -C "$scratch/source"
@@ -34,7 +34,7 @@ if [ ! -d "$programs" ]; then
       crate=$(basename "$(dirname "$crate")")
       rm -rf build/"$crate"-* .fingerprint/"$crate"-* deps/{,lib}"$crate"-*
     done
-  ) || printf 'release.sh: nothing is built yet that can be used again; this takes long\n' >&2
+  ) || printf 'earlier-programs.sh: nothing is built yet that can be used again; this takes long\n' >&2
   cd "$scratch/source"
   names=(vtsingle vtstorage vtinsert vtselect)
   # With the features that the whole workspace gives to other crates, as in today's build.

@@ -1,0 +1,198 @@
+"""A release, assembled from the programs of the tests."""
+
+import gzip
+import hashlib
+import json
+import os
+import pathlib
+import re
+import shutil
+import socket
+import subprocess
+import tarfile
+import time
+import tomllib
+import urllib.request
+
+import pytest
+import yaml
+
+ROOT = pathlib.Path(__file__).parents[3]
+BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+REGISTRY = "registry.example/team"
+
+
+def assemble(checkout, out, *arguments, umask=0o022, **variables):
+    command = [checkout / "scripts/release/assemble.py", f"--out={out}", "--level=1", *arguments]
+    environment = os.environ | {"SOURCE_DATE_EPOCH": "1700000000"} | variables
+    return subprocess.run(command, env=environment, umask=umask, capture_output=True, text=True)
+
+
+@pytest.fixture(scope="module")
+def programs(tmp_path_factory):
+    """The two that are run here. Small ones stand in for the others, which would only take long to compress."""
+    folder = tmp_path_factory.mktemp("programs")
+    for name in ("vtsingle", "vtctl"):
+        subprocess.run(["strip", "-o", folder / name, BINARIES / name], check=True)
+    for name in ("vtstorage", "vtinsert", "vtselect"):
+        shutil.copy("/bin/true", folder / name)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def release(programs, tmp_path_factory):
+    out = tmp_path_factory.mktemp("release")
+    done = assemble(ROOT, out, f"--registry={REGISTRY}", programs)
+    assert done.returncode == 0, done.stderr
+    return out
+
+
+class Image:
+    """Unpacked as an engine does it, which trusts no digest."""
+
+    def __init__(self, file, root):
+        self.root = root
+        with tarfile.open(file) as archive:
+            self.files = {member.name: archive.extractfile(member).read() for member in archive if member.isfile()}
+        (self.listed,) = json.loads(self.files["index.json"])["manifests"]
+        self.manifest = json.loads(self.blob(self.listed))
+        about = json.loads(self.blob(self.manifest["config"]))
+        self.config = about["config"]
+        for layer, unpacked in zip(self.manifest["layers"], about["rootfs"]["diff_ids"], strict=True):
+            tar = gzip.decompress(self.blob(layer))
+            assert f"sha256:{hashlib.sha256(tar).hexdigest()}" == unpacked
+            subprocess.run(["tar", "-xp", "--numeric-owner", "-C", root], input=tar, check=True)
+        root.chmod(0o755)
+
+    def blob(self, descriptor):
+        content = self.files["blobs/" + descriptor["digest"].replace(":", "/")]
+        assert (f"sha256:{hashlib.sha256(content).hexdigest()}", len(content)) == (descriptor["digest"], descriptor["size"])
+        return content
+
+    def start(self, *command, **options):
+        """As its user, with nothing but its files and variables."""
+        user, group = self.config["User"].split(":")
+        if os.geteuid() == 0:
+            enter = [shutil.which("chroot", path="/usr/sbin:/usr/bin"), f"--userspec={user}:{group}", self.root]
+        else:
+            enter = [shutil.which("unshare"), f"--map-user={user}", f"--map-group={group}", f"--root={self.root}"]
+        variables = dict(variable.split("=", 1) for variable in self.config["Env"])
+        return subprocess.Popen([*enter, *command], env=variables, text=True, stderr=subprocess.STDOUT, **options)
+
+    def run(self, *command):
+        process = self.start(*command, stdout=subprocess.PIPE)
+        printed, _ = process.communicate()
+        return process.returncode, printed
+
+
+@pytest.fixture(scope="module")
+def image(release, tmp_path_factory):
+    (file,) = release.glob("*-image-*.tar")
+    return Image(file, tmp_path_factory.mktemp("root"))
+
+
+@pytest.fixture
+def runnable(image):
+    enter = ["chroot", "/", "true"] if os.geteuid() == 0 else ["unshare", "--map-user=1000", "--root=/", "true"]
+    if subprocess.run(enter).returncode:
+        pytest.skip("neither chroot nor user namespaces are allowed here")
+    return image
+
+
+def test_the_image_runs_as_its_user_and_a_span_goes_in_and_comes_out(runnable, tmp_path):
+    # An address of the loopback interface that this process has for itself
+    host = socket.inet_ntoa((0x7F80_0000 | os.getpid()).to_bytes(4))
+    kind, *health = [word.replace("127.0.0.1", host) for word in runnable.config["Healthcheck"]["Test"]]
+    assert kind == "CMD" and runnable.run(*health)[0] == 1
+    log = tmp_path / "log"
+    with log.open("w") as file:
+        addresses = [f"--httpListenAddr={host}:10428", f"--otlpGRPCListenAddr={host}:4317"]
+        server = runnable.start(*runnable.config["Cmd"], *addresses, stdout=file)
+    try:
+        deadline = time.monotonic() + 120
+        while runnable.run(*health)[0]:
+            assert server.poll() is None and time.monotonic() < deadline, log.read_text()
+            time.sleep(0.1)
+        now, trace = time.time_ns(), "5b8efff798038103d269b633813fc60c"
+        span = {"traceId": trace, "spanId": trace[:16], "name": "GET /cart", "startTimeUnixNano": now, "endTimeUnixNano": now}
+        body = json.dumps({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).encode()
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        direct.open(urllib.request.Request(f"http://{host}:10428/v1/traces", body, {"Content-Type": "application/json"}))
+        found = json.load(direct.open(f"http://{host}:10428/select/jaeger/api/traces/{trace}"))
+        assert [span["operationName"] for span in found["data"][0]["spans"]] == ["GET /cart"]
+        server.terminate()
+        assert server.wait(120) == 0 and "ERROR" not in log.read_text(), log.read_text()
+    finally:
+        server.kill()
+    assert runnable.run("bash", "-c", "getent passwd $UID") == (0, "vt:x:1000:1000::/:/bin/false\n")
+    assert runnable.run("bash", "-c", "test -O /storage/operator.token")[0] == 0
+
+
+def test_the_image_has_the_tools_of_the_charts_scripts(runnable):
+    code = "\n".join(re.sub(r"(?m)^\s*#.*", "", path.read_text()) for path in ROOT.glob("deploy/helm/*/files/*.sh"))
+    first_words = re.findall(r"(?m)(?:^|\$\(|\| |&& |! |\b(?:if|then|do|until) )\s*([a-z]\w+) ", code)
+    # tar is for docs/backup.md.
+    tools = {word for word in first_words if shutil.which(word, path=os.defpath)} | {"tar"}
+    assert {"getent", "seq", "base64"} <= tools
+    for tool in tools:
+        status, printed = runnable.run("sh", "-c", f"[[ $(type -t {tool}) =~ builtin|keyword ]] || {tool} --version")
+        assert status == 0, printed
+
+
+def test_docker_finds_the_same_image_under_the_same_name(image):
+    (docker,) = json.loads(image.files["manifest.json"])
+    assert docker["RepoTags"] == [image.listed["annotations"]["io.containerd.image.name"]] == [f"{REGISTRY}/vt/vt:{VERSION}"]
+    parts = [image.manifest["config"], *image.manifest["layers"]]
+    assert [image.files[path] for path in [docker["Config"], *docker["Layers"]]] == list(map(image.blob, parts))
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="no helm")
+@pytest.mark.parametrize("chart", ["vt-single", "vt-cluster"])
+def test_a_packaged_chart_runs_the_image_of_its_release(release, chart):
+    rendered = subprocess.check_output(["helm", "template", "traces", release / f"{chart}-{VERSION}.tgz"], text=True)
+    assert set(re.findall(r" image: (\S+)", rendered)) == {f"{REGISTRY}/vt/vt:{VERSION}"}
+    assert set(re.findall(r" imagePullPolicy: (\S+)", rendered)) == {"IfNotPresent"}
+
+
+def test_the_lists_tell_what_is_there(release):
+    subprocess.run(["sha256sum", "--check", "--quiet", "SHA256SUMS"], cwd=release, check=True)
+    assert len((release / "SHA256SUMS").read_text().splitlines()) == len(list(release.iterdir())) - 1
+    names = {component["name"] for component in json.loads((release / f"vt-{VERSION}.cdx.json").read_text())["components"]}
+    assert {"tokio", "librocksdb-sys", "libc6", "bash"} <= names and not {"turmoil", "proptest", "bindgen"} & names
+    assert "The LevelDB Authors" in (release / f"vt-{VERSION}-licenses.txt").read_text()
+    notes = (release / "NOTES.md").read_text()
+    assert notes.startswith(f"# vt {VERSION}\n\n### ") and "\n## " not in notes and "](docs/" not in notes
+
+
+def test_another_checkout_gives_the_same_bytes_later(release, programs, tmp_path):
+    checkout, out = tmp_path / "another place", tmp_path / "out"
+    for name in subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines():
+        if (ROOT / name).is_file():
+            (checkout / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, checkout / name)
+            (checkout / name).chmod((ROOT / name).stat().st_mode & 0o700)
+    done = assemble(checkout, out, f"--registry={REGISTRY}", programs, umask=0o077, TZ="Asia/Tokyo", LC_ALL="C", TMPDIR="/tmp")
+    assert done.returncode == 0, done.stderr
+    assert (out / "SHA256SUMS").read_text() == (release / "SHA256SUMS").read_text()
+
+
+@pytest.mark.parametrize(
+    ("argument", "named"),
+    [
+        ("--tag=v0.0.1", f"its tag is v{VERSION}"),
+        ("--registry=team", "is no registry"),
+        ("--registry=registry.example/Team", "lower case"),
+        ("--registry=https://registry.example", "is no registry"),
+        (f"--out={ROOT}", "is not empty"),
+    ],
+)
+def test_mistakes_are_named_before_anything_is_compiled(argument, named, tmp_path):
+    done = assemble(ROOT, tmp_path, "--check", argument)
+    assert done.returncode == 1 and named in done.stderr
+
+
+@pytest.mark.parametrize("workflow", [".github/workflows/release.yml", ".gitlab-ci.yml"])
+def test_workflows_build_in_the_image_that_the_dockerfile_builds_in(workflow):
+    (builder,) = re.findall(r"^FROM (\S+) AS build", (ROOT / "deploy/docker/Dockerfile").read_text(), re.MULTILINE)
+    assert f'"{builder}"' in json.dumps(list(yaml.safe_load((ROOT / workflow).read_text()).values()))
