@@ -22,6 +22,7 @@ for name in $(compgen -e); do
   esac
 done
 "$root/scripts/release/assemble.py" --check "${options[@]}"
+[[ $CARGO_TARGET_DIR == /* && $CARGO_TARGET_DIR != *[\ :]* ]] || die "CARGO_TARGET_DIR must be a whole path without spaces and colons: $CARGO_TARGET_DIR"
 cross=''
 if [ "$(uname -m)" != aarch64 ] && command -v aarch64-linux-gnu-g++ >/dev/null; then
   cross=aarch64-linux-gnu
@@ -41,11 +42,15 @@ git -C "$root" archive HEAD | tar -xm -C "$source"
 cd "$source"
 
 # With the features that the whole workspace gives to other crates: these are then shared with `make build`.
-build=(cargo build --release --locked --workspace "${programs[@]/#/--bin=}")
+build=(env LD_PRELOAD="$source/fixed_random.so" cargo build --release --locked --workspace "${programs[@]/#/--bin=}")
 export CARGO_INCREMENTAL=0
+gcc -O -shared -fPIC -o fixed_random.so scripts/release/fixed_random.c
+# `make build` may have left it as chance had it.
+cargo clean --quiet --release --locked --package promql-parser
 "${build[@]}"
 built=("$CARGO_TARGET_DIR/release")
 if [ -n "$cross" ]; then
+  cargo clean --quiet --release --locked --package promql-parser --target "$arm"
   # The prebuilt RocksDB is for this machine. Without it, librocksdb-sys compiles one.
   env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER="$cross-gcc" \
     BINDGEN_EXTRA_CLANG_ARGS="-I$("$cross-gcc" -print-file-name=include) -I/usr/$cross/include" "${build[@]}" --target "$arm"

@@ -21,6 +21,8 @@ ROOT = pathlib.Path(__file__).parents[3]
 BINARIES = pathlib.Path(os.environ["VT_BIN_DIR"])
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 REGISTRY = "registry.example/team"
+# Runs a command with mounts of its own.
+APART = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
 
 
 def assemble(checkout, out, *arguments, umask=0o022, **variables):
@@ -71,14 +73,17 @@ class Image:
         return content
 
     def start(self, *command, **options):
-        """As its user, with nothing but its files and variables."""
+        """As its user, with nothing but its files, its variables, and the devices that every engine gives."""
         user, group = self.config["User"].split(":")
         if os.geteuid() == 0:
             enter = [shutil.which("chroot", path="/usr/sbin:/usr/bin"), f"--userspec={user}:{group}", self.root]
         else:
             enter = [shutil.which("unshare"), f"--map-user={user}", f"--map-group={group}", f"--root={self.root}"]
-        variables = dict(variable.split("=", 1) for variable in self.config["Env"])
-        return subprocess.Popen([*enter, *command], env=variables, text=True, stderr=subprocess.STDOUT, **options)
+        devices = 'for name in null urandom; do touch "$0/dev/$name"; mount --bind /dev/$name "$0/dev/$name"; done; exec "$@"'
+        inside = ["env", "-i", *self.config["Env"], *enter, *command]
+        return subprocess.Popen(
+            [*APART, "sh", "-ec", devices, self.root, *inside], text=True, stderr=subprocess.STDOUT, **options
+        )
 
     def run(self, *command):
         process = self.start(*command, stdout=subprocess.PIPE)
@@ -94,9 +99,8 @@ def image(release, tmp_path_factory):
 
 @pytest.fixture
 def runnable(image):
-    enter = ["chroot", "/", "true"] if os.geteuid() == 0 else ["unshare", "--map-user=1000", "--root=/", "true"]
-    if subprocess.run(enter).returncode:
-        pytest.skip("neither chroot nor user namespaces are allowed here")
+    if subprocess.run([*APART, "true"]).returncode:
+        pytest.skip("no mount namespace can be made here")
     return image
 
 
@@ -175,6 +179,17 @@ def test_another_checkout_gives_the_same_bytes_later(release, programs, tmp_path
     done = assemble(checkout, out, f"--registry={REGISTRY}", programs, umask=0o077, TZ="Asia/Tokyo", LC_ALL="C", TMPDIR="/tmp")
     assert done.returncode == 0, done.stderr
     assert (out / "SHA256SUMS").read_text() == (release / "SHA256SUMS").read_text()
+
+
+def test_build_scripts_alone_get_the_same_random_bytes_each_time(tmp_path):
+    """As Rust's hash maps ask for them."""
+    library, source = tmp_path / "fixed_random.so", tmp_path / "main.rs"
+    subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "scripts/release/fixed_random.c"], check=True)
+    source.write_text('fn main() { println!("{:?}", std::collections::HashSet::<u8>::from_iter(0..100)); }')
+    subprocess.run(["rustc", "--edition=2021", "-o", tmp_path / "build-script-build", source], check=True)
+    shutil.copy(tmp_path / "build-script-build", tmp_path / "other")
+    for program, orders in [("build-script-build", 1), ("other", 2)]:
+        assert len({subprocess.check_output([tmp_path / program], env={"LD_PRELOAD": library}) for _ in range(2)}) == orders
 
 
 @pytest.mark.parametrize(
