@@ -22,6 +22,8 @@ from typing import Any
 
 Question = Callable[[], object]
 SERVICE = '"resource_attr:service.name"'
+CALLS, BUCKETS = "traces_spanmetrics_calls_total", "traces_spanmetrics_latency_bucket"
+NOTHING = "no-such-name"
 GRAPH = [
     f"{form} (client, {more}server) ({metric})"
     for name in ("server_seconds_sum", "total", "failed_total", "server_seconds_bucket")
@@ -83,6 +85,17 @@ class Server:
         query = query.replace("RANGE", f"{within['end'] - within['start']}s")
         return self.get("/select/prometheus/api/v1/query", query=query, time=within["end"])
 
+    def promql_by_minute(self, query: str) -> str:
+        return self.get("/select/prometheus/api/v1/query_range", query=query, step="1m", **self.within())
+
+    def differences(self, selection: str) -> str:
+        return self.get("/select/logsql/differences", query="*", selection=selection, **self.within())
+
+    def by_frequency(self, spans: str, field: str) -> list[str]:
+        """The values that some spans have of a field, the most frequent first."""
+        rows = self.logsql(f"{spans} | stats by ({field}) count() spans | sort by (spans desc) | rename {field} as value")
+        return [json.loads(row).get("value", "") for row in rows.splitlines()]
+
 
 def questions(server: Server) -> dict[str, tuple[Question, Question, float | None]]:
     """What is asked, by name: the question, the simpler one, and how many times as long it may take."""
@@ -115,16 +128,53 @@ def questions(server: Server) -> dict[str, tuple[Question, Question, float | Non
             lambda: server.traceql_by_minute(f"{above} | count_over_time()"),
             None,
         ),
-        "TraceQL: compare / rate by service": (
+        **questions_of_roots(server),
+        "TraceQL: compare / differences": (
             lambda: server.traceql_by_minute("{} | compare({status=error})"),
-            lambda: server.traceql_by_minute("{} | rate() by (resource.service.name)"),
-            20,
+            lambda: server.differences("status_code:=2"),
+            1,
+        ),
+        "PromQL: histogram_quantile / TraceQL": (
+            lambda: server.promql_by_minute(f"histogram_quantile(0.95, sum by (le, service) (rate({BUCKETS}[5m])))"),
+            lambda: server.traceql_by_minute("{} | quantile_over_time(duration, 0.95) by (resource.service.name)"),
+            2,
+        ),
+        "PromQL: heatmap / TraceQL": (
+            lambda: server.promql_by_minute(f"sum by (le) (rate({BUCKETS}[5m]))"),
+            lambda: server.traceql_by_minute("{} | histogram_over_time(duration)"),
+            None,
+        ),
+        "PromQL: =~ with alternatives / =": (
+            lambda: server.promql_by_minute(f'sum(rate({CALLS}{{service=~"{client}|{NOTHING}"}}[5m]))'),
+            lambda: server.promql_by_minute(f'sum(rate({CALLS}{{service="{client}"}}[5m]))'),
+            1.2,
         ),
         "PromQL: Grafana's service graph / LogsQL count": (
             lambda: [server.promql(query) for query in GRAPH],
             lambda: server.logsql(count),
             20,
         ),
+    }
+
+
+def questions_of_roots(server: Server) -> dict[str, tuple[Question, Question, float | None]]:
+    """Conditions on the root against the same on the span, for names that many roots have, few, only other spans, and none."""
+    roots = server.by_frequency('parent_span_id:""', "name")
+    others = [name for name in server.by_frequency("*", "name") if name not in roots]
+    service = json.dumps(server.by_frequency('parent_span_id:""', SERVICE)[0])
+    many = json.dumps(roots[0])
+
+    def both(ask: Callable[[str], str], query: str) -> tuple[Question, Question, float | None]:
+        of_span = query.replace("rootName", "name").replace("rootServiceName", "resource.service.name")
+        return lambda: ask(query), lambda: ask(of_span), 20
+
+    names = {"many": roots[0], "few": roots[-1], "no roots": (others or [NOTHING])[0], "no spans": NOTHING}
+    return {
+        **{f"TraceQL: rootName of {who} / name": both(server.traceql, f"{{rootName={json.dumps(name)}}}") for who, name in names.items()},
+        "TraceQL: rootName and an error / name": both(server.traceql, f"{{rootName={json.dumps(roots[-1])} && status=error}}"),
+        "TraceQL: rate of a rootName / name": both(server.traceql_by_minute, f"{{rootName={many}}} | rate()"),
+        "TraceQL: rate of a rootServiceName / service": both(server.traceql_by_minute, f"{{rootServiceName={service}}} | rate()"),
+        "TraceQL: rate by rootName / name": both(server.traceql_by_minute, "{} | rate() by (rootName)"),
     }
 
 

@@ -3,7 +3,9 @@
 use crate::contract::QueryError;
 use crate::query::eval::matches;
 use crate::query::states::StateMut;
-use crate::query::{Column, DifferencesQuery, FieldValues, GroupKey, Groups, KeyValue, present_columns};
+use crate::query::{
+    Column, DifferencesQuery, FieldValues, GroupKey, Groups, KeyValue, own_attributes, present_columns,
+};
 use crate::span::Span;
 
 pub(super) fn groups(
@@ -31,16 +33,18 @@ pub(super) fn groups(
         DifferencesQuery::write_field(None, &mut all_spans);
         KeyValue::Nothing.write(&mut all_spans);
         count(all_spans);
-        present_columns(span, &mut |column| {
-            if let Some(key) = key_of_field(column, only, span) {
-                count(key);
-            }
-        });
+        let mut columns = own_attributes(span);
+        columns.extend(DifferencesQuery::fields());
+        present_columns(span, &mut |column| _ = columns.insert(column));
+        let keys = columns
+            .into_iter()
+            .filter_map(|column| key_of_field(column, only, span));
+        keys.for_each(count);
     }
     Ok(groups)
 }
 
-/// The field and the span's value there, as keys begin; `None` for fields that are not counted.
+/// The field and the span's value there, as keys begin; `None` for fields that are not counted, and where it has no value.
 fn key_of_field(column: Column, only: Option<&[FieldValues]>, span: &Span) -> Option<Vec<u8>> {
     let mut key = Vec::new();
     if !DifferencesQuery::write_field(Some(&column), &mut key) {
@@ -50,6 +54,7 @@ fn key_of_field(column: Column, only: Option<&[FieldValues]>, span: &Span) -> Op
     let field = key.len();
     GroupKey { column, bucket: None }.write_of(span, &mut key);
     let value = key.get(field..).unwrap_or_default();
+    KeyValue::of_key(value).find(|value| *value != KeyValue::Nothing)?;
     if told_apart.is_some_and(|known| known.iter().all(|known| known != value)) {
         key.truncate(field);
         DifferencesQuery::write_other(&mut key);

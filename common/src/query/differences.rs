@@ -4,11 +4,12 @@
 use super::groups::{Groups, KeyValue};
 use super::scalar::Bucket;
 use super::states::{Count, State, StateList};
-use super::{AttrLevel, Column, Filter, GroupKey, SpanField};
+use super::{AttrLevel, Column, EventField, Filter, GroupKey, LinkField, SpanField};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Splits the spans that the plan finds into a selection and the rest, and counts both by the values of each field.
+/// Splits the spans that the plan finds into a selection and the rest, and counts both by the values of each field. Of a field of
+/// events or links, the first value that a span has counts.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct DifferencesQuery {
     /// Which of the plan's spans are the selection
@@ -26,14 +27,24 @@ pub struct FieldValues {
 }
 
 /// The fields that are looked at, besides attributes: those whose values many spans share.
-const FIELDS: [(SpanField, &str); 6] = [
-    (SpanField::Name, "name"),
-    (SpanField::Kind, "kind"),
-    (SpanField::StatusCode, "status"),
-    (SpanField::StatusMessage, "status_message"),
-    (SpanField::ScopeName, "scope_name"),
-    (SpanField::ScopeVersion, "scope_version"),
+const FIELDS: [(Column, &str); 7] = [
+    (Column::Field(SpanField::Name), "name"),
+    (Column::Field(SpanField::Kind), "kind"),
+    (Column::Field(SpanField::StatusCode), "status"),
+    (Column::Field(SpanField::StatusMessage), "status_message"),
+    (Column::Field(SpanField::ScopeName), "scope_name"),
+    (Column::Field(SpanField::ScopeVersion), "scope_version"),
+    (EVENT_NAME, "event_name"),
 ];
+
+const EVENT_NAME: Column = Column::Event {
+    field: EventField::Name,
+    index: None,
+};
+
+/// What stands before the keys of attributes of events and links.
+const EVENT: &str = "event.";
+const LINK: &str = "link.";
 
 /// What stands before an attribute's key in the name of its field.
 fn prefix(level: AttrLevel) -> &'static str {
@@ -104,7 +115,7 @@ impl DifferencesQuery {
 
     /// The fields that are no attributes.
     pub fn fields() -> impl Iterator<Item = Column> {
-        FIELDS.into_iter().map(|(field, _)| Column::Field(field))
+        FIELDS.into_iter().map(|(field, _)| field)
     }
 
     /// Appends the first part of a key: that of a field, or of all spans. False for columns that are not looked at.
@@ -167,23 +178,31 @@ fn counted(groups: &Groups, group: usize, spans: u64) -> Option<Counted<'_>> {
 
 fn name_of(column: &Column) -> Option<Arc<str>> {
     match column {
-        Column::Field(field) => {
-            let known = FIELDS.iter().find(|(known, _)| known == field);
-            known.map(|(_, name)| (*name).into())
-        }
         Column::Attr { level, key } => Some(format!("{}{key}", prefix(*level)).into()),
-        Column::Event { .. } | Column::Link { .. } => None,
+        Column::Event {
+            field: EventField::Attr(key),
+            index: None,
+        } => Some(format!("{EVENT}{key}").into()),
+        Column::Link {
+            field: LinkField::Attr(key),
+            index: None,
+        } => Some(format!("{LINK}{key}").into()),
+        field => {
+            let known = FIELDS.into_iter().find(|(known, _)| known == field);
+            known.map(|(_, name)| name.into())
+        }
     }
 }
 
 fn column_of(name: &str) -> Option<Column> {
-    if let Some((field, _)) = FIELDS.iter().find(|(_, known)| *known == name) {
-        return Some(Column::Field(*field));
-    }
-    AttrLevel::ALL.into_iter().find_map(|level| {
+    let attribute = AttrLevel::ALL.into_iter().find_map(|level| {
         let key = name.strip_prefix(prefix(level))?.into();
         Some(Column::Attr { level, key })
-    })
+    });
+    attribute
+        .or_else(|| name.strip_prefix(EVENT).map(Column::event))
+        .or_else(|| name.strip_prefix(LINK).map(Column::link))
+        .or_else(|| Some(FIELDS.into_iter().find(|(_, known)| *known == name)?.0))
 }
 
 #[cfg(test)]
@@ -192,11 +211,16 @@ mod tests {
 
     #[test]
     fn each_field_has_a_name_of_its_own() {
-        let attributes = [Column::span("name"), Column::resource(""), Column::scope("span.a")];
+        let attributes = [
+            Column::span("name"),
+            Column::resource(""),
+            Column::scope("span.a"),
+            Column::event("name"),
+            Column::link("a"),
+        ];
         for column in DifferencesQuery::fields().chain(attributes) {
             assert_eq!(name_of(&column).and_then(|name| column_of(&name)), Some(column));
         }
         assert_eq!(name_of(&Column::Field(SpanField::SpanId)), None);
-        assert_eq!(name_of(&Column::event("a")), None);
     }
 }

@@ -74,6 +74,17 @@ pub enum TraceField {
     NestedParent,
 }
 
+impl TraceField {
+    /// The column of the root span that it is, if it is one.
+    pub fn column_of_root(self) -> Option<Column> {
+        match self {
+            Self::RootName => Some(Column::Field(SpanField::Name)),
+            Self::RootService => Some(Column::service()),
+            _ => None,
+        }
+    }
+}
+
 /// Something that has a value, several, or none for a span. With several (any event, any link), a condition holds where
 /// it holds for one of them.
 ///
@@ -132,9 +143,7 @@ impl Expr {
     pub fn each_column(&self, visit: &mut dyn FnMut(&Column)) {
         match self {
             Self::Value(_) => {}
-            Self::Trace(TraceField::RootName) => visit(&Column::Field(SpanField::Name)),
-            Self::Trace(TraceField::RootService) => visit(&Column::service()),
-            Self::Trace(_) => {}
+            Self::Trace(field) => field.column_of_root().iter().for_each(visit),
             Self::Column(column) => visit(column),
             Self::First(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.each_column(visit)),
             Self::Arithmetic(_, sides) => {

@@ -1,7 +1,7 @@
 //! Filters: boolean expressions over predicates on columns.
 
 use super::text_filter::TextFilter;
-use super::{Column, Comparison, Expr, TextMatch};
+use super::{Column, Comparison, Expr, SpanField, TextMatch};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
 use crate::wire::depth;
@@ -55,6 +55,11 @@ pub enum Filter {
 impl Filter {
     pub fn text_equals(column: Column, text: &str) -> Self {
         Self::Test(column, Predicate::Text(TextMatch::Equals(text.into())))
+    }
+
+    /// Spans that name no parent.
+    pub fn without_parent() -> Self {
+        !Self::Test(Column::Field(SpanField::ParentSpanId), Predicate::Exists)
     }
 
     /// A comparison of two values, as stores evaluate it best: where one side is a constant and the other one a column, the

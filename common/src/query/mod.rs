@@ -44,6 +44,8 @@ pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, double_text, field_tex
 pub use filter::{Filter, Predicate};
 pub use groups::{Groups, KeyList, KeyValue};
 pub use plan::{CatalogueQuery, Order, Plan, Shape};
-pub use present::{EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, has_text, inner_keys, present_columns, present_keys};
+pub use present::{
+    EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, has_text, inner_keys, own_attributes, present_columns, present_keys,
+};
 pub use rows::{ColumnRows, Projection, RowOrder, RowPart, RowValues, RowsQuery};
 pub use text::{TextMatch, TextMatcher};

@@ -4,6 +4,7 @@ use super::eval::{attributes, first_value};
 use super::{AttrLevel, Column, EventField, LinkField, SpanField};
 use crate::span::Span;
 use crate::value::{AttrValue, Attribute, find, find_path};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The fields of a span itself.
@@ -73,6 +74,20 @@ pub fn present_columns(span: &Span, visit: &mut dyn FnMut(Column)) {
         fields.filter(|column| is_present(span, column)).for_each(&mut *visit);
         present_keys(&link.attributes, &mut |key| visit(column(LinkField::Attr(key))));
     }
+}
+
+/// The attributes that are shown of a span itself, of any of its events, and of any of its links.
+pub fn own_attributes(span: &Span) -> BTreeSet<Column> {
+    let mut found = BTreeSet::new();
+    let mut add = |attributes: &[Attribute], column: fn(Arc<str>) -> Column| {
+        present_keys(attributes, &mut |key| _ = found.insert(column(key)));
+    };
+    add(&span.attributes, Column::span);
+    span.events
+        .iter()
+        .for_each(|event| add(&event.attributes, Column::event));
+    span.links.iter().for_each(|link| add(&link.attributes, Column::link));
+    found
 }
 
 fn is_present(span: &Span, column: &Column) -> bool {

@@ -5,8 +5,8 @@ use super::spans::{SECOND, attr, bytes, midnight, span_id, trace_id};
 use common::ids::{SpanId, TraceId};
 use common::query::traces::{Choice, Keep, Relation, SpanFunction, SpanGroupsQuery, SpanKey, Stage};
 use common::query::{
-    AttrLevel, CatalogueQuery, Column, DifferencesQuery, EventField, FieldValues, Filter, FunctionKind, LinkField,
-    Order, Plan, Predicate, Shape, SpanField, TextMatch,
+    AttrLevel, CatalogueQuery, Column, Comparison, DifferencesQuery, EventField, Expr, FieldValues, Filter,
+    FunctionKind, LinkField, Order, Plan, Predicate, Shape, SpanField, TextMatch, TraceField,
 };
 use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -239,7 +239,11 @@ pub fn random_plan(random: &mut Random) -> Plan {
             let shape = Shape::Differences(DifferencesQuery::new(selection));
             plan(random_range(random), random_filter(random, 1), shape)
         }
-        15 | 16 => plan(
+        16 => {
+            let query = by_roots(random);
+            plan(random_range(random), root_filter(random), Shape::SpanGroups(query))
+        }
+        15 => plan(
             random_range(random),
             random_filter(random, 1),
             Shape::SpanGroups(span_groups(random)),
@@ -304,6 +308,32 @@ fn span_groups(random: &mut Random) -> SpanGroupsQuery {
         ],
         of_each,
     }
+}
+
+fn of_root(random: &mut Random) -> Expr {
+    Expr::Trace(*random.pick(&[TraceField::RootName, TraceField::RootService]))
+}
+
+/// A condition on spans and on their roots.
+fn root_filter(random: &mut Random) -> Filter {
+    let how = *random.pick(&[Comparison::Equal, Comparison::NotEqual, Comparison::Less]);
+    let root = Filter::compare(of_root(random), how, Expr::Value("shop".into()));
+    match random.below(4) {
+        0 => root.and(random_filter(random, 1)),
+        1 => Filter::Or(vec![!root, random_filter(random, 1)]),
+        2 => root,
+        _ => Filter::All,
+    }
+}
+
+/// Spans by what their roots have.
+fn by_roots(random: &mut Random) -> SpanGroupsQuery {
+    let mut query = span_groups(random);
+    let of = of_root(random);
+    query.by.push(SpanKey { of, bucket: None });
+    query.stages.clear();
+    query.of_each.clear();
+    query
 }
 
 fn random_range(random: &mut Random) -> TimeRange {

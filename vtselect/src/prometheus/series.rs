@@ -6,7 +6,7 @@ use super::selection::{Keep, Prepared, Scale};
 use crate::query::windows::{WindowSums, WindowTimes};
 use common::contract::{QueryContext, QueryError};
 use common::query::graph::Edge;
-use common::query::states::{Partial as _, State};
+use common::query::states::{Quantile, StateList};
 use common::query::{Groups, KeyValue};
 use common::schedule::give_way;
 use promql_parser::label::Matcher;
@@ -31,9 +31,28 @@ pub(super) fn label<'l>(labels: &'l Labels, name: &str) -> &'l str {
 }
 
 /// What is known of a series while groups are added to it.
-enum Values {
+enum Values<'g> {
     Sums(WindowSums),
-    Times(WindowTimes),
+    Times(WindowTimes<'g>),
+}
+
+/// What a function has computed of a group.
+#[derive(Clone, Copy)]
+enum Computed<'g> {
+    Count(u64),
+    Sum(f64),
+    Times(&'g Quantile),
+}
+
+impl<'g> Computed<'g> {
+    fn of(groups: &'g Groups, function: usize, group: usize) -> Option<Self> {
+        match groups.states(function)? {
+            StateList::Count(all) => all.get(group).map(|count| Self::Count(count.get())),
+            StateList::Sum(all) => all.get(group).map(|sum| Self::Sum(sum.sum())),
+            StateList::Quantile(all) => all.get(group).map(Self::Times),
+            _ => None,
+        }
+    }
 }
 
 /// Groups that are looked at between pauses.
@@ -48,7 +67,7 @@ impl Prepared {
     /// # Errors
     /// Once the query is over, and where they need too much memory.
     pub(super) fn series(&self, groups: &Groups, context: &QueryContext) -> Result<Vec<Series>, QueryError> {
-        let mut found: BTreeMap<Labels, Values> = BTreeMap::new();
+        let mut found: BTreeMap<Labels, Values<'_>> = BTreeMap::new();
         for group in 0..groups.len() {
             if group % GROUPS_PER_TURN == 0 {
                 give_way()?;
@@ -60,7 +79,7 @@ impl Prepared {
             if windows.is_empty() {
                 continue;
             }
-            for (bucket, state) in self.numbers(groups, group) {
+            for (bucket, computed) in self.numbers(groups, group) {
                 let mut labels = labels.clone();
                 if let Some(bucket) = bucket {
                     labels.insert(BUCKET.into(), bucket.to_owned());
@@ -73,11 +92,8 @@ impl Prepared {
                     let bytes = SERIES_BYTES + self.selection.windows.count * size_of::<(i128, Option<f64>)>();
                     context.reserve(bytes, "computing series")?;
                 }
-                if let State::Quantile(times) = &state {
-                    context.reserve(times.memory_bytes(), "computing quantiles")?;
-                }
                 let values = found.entry(labels).or_insert_with(|| self.no_values());
-                add(values, windows.clone(), state);
+                add(values, windows.clone(), computed);
             }
         }
         let mut series = Vec::with_capacity(found.len());
@@ -158,12 +174,11 @@ impl Prepared {
 
     /// The numbers of a group, of a histogram by bucket. None where nothing was counted: a series begins with its first span or failure,
     /// and has all of its buckets from then on.
-    fn numbers(&self, groups: &Groups, group: usize) -> Vec<(Option<&'static str>, State)> {
-        let states = groups.states_of(group);
-        let wanted = self.functions.iter().filter_map(|place| states.get(*place));
-        let wanted: Vec<State> = wanted.cloned().collect();
+    fn numbers<'g>(&self, groups: &'g Groups, group: usize) -> Vec<(Option<&'static str>, Computed<'g>)> {
+        let computed = |function: &usize| Computed::of(groups, *function, group);
+        let wanted: Vec<Computed<'_>> = self.functions.iter().filter_map(computed).collect();
         // The last one counts all.
-        if matches!(wanted.last(), Some(State::Count(count)) if count.get() == 0) {
+        if matches!(wanted.last(), Some(Computed::Count(0))) {
             return Vec::new();
         }
         let names = match (self.selection.metric.number, self.selection.scale) {
@@ -188,7 +203,7 @@ impl Prepared {
         labels
     }
 
-    fn no_values(&self) -> Values {
+    fn no_values<'g>(&self) -> Values<'g> {
         match self.selection.scale {
             Scale::Quantile(_) => Values::Times(WindowTimes::default()),
             _ => Values::Sums(WindowSums::new(&self.selection.windows)),
@@ -196,7 +211,7 @@ impl Prepared {
     }
 
     /// The value of each window. A series that is there at all counts 0 in windows without spans.
-    fn finish(&self, values: Values, context: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
+    fn finish(&self, values: Values<'_>, context: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
         let selection = &self.selection;
         Ok(match values {
             Values::Times(times) => {
@@ -237,11 +252,11 @@ fn no_quantile(share: f64) -> Option<f64> {
     }
 }
 
-fn add(values: &mut Values, windows: std::ops::Range<usize>, state: State) {
-    match (values, state) {
-        (Values::Sums(sums), State::Count(count)) => sums.add(windows, count.get().into()),
-        (Values::Sums(sums), State::Sum(sum)) if !sum.sum().is_nan() => sums.add(windows, sum.sum() as i128),
-        (Values::Times(times), State::Quantile(more)) => times.add(windows, more),
+fn add<'g>(values: &mut Values<'g>, windows: std::ops::Range<usize>, computed: Computed<'g>) {
+    match (values, computed) {
+        (Values::Sums(sums), Computed::Count(count)) => sums.add(windows, count.into()),
+        (Values::Sums(sums), Computed::Sum(sum)) if !sum.is_nan() => sums.add(windows, sum as i128),
+        (Values::Times(times), Computed::Times(more)) => times.add(windows, more),
         _ => {}
     }
 }

@@ -149,13 +149,13 @@ impl WindowSums {
     }
 }
 
-/// Values of which quantiles of each window are wanted. They are kept once, however many windows they are in.
+/// Values of which quantiles of each window are wanted. They stay where they are, however many windows they are in.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct WindowTimes(Vec<(Range<usize>, Quantile)>);
+pub struct WindowTimes<'q>(Vec<(Range<usize>, &'q Quantile)>);
 
-impl WindowTimes {
+impl<'q> WindowTimes<'q> {
     /// Adds values to some windows.
-    pub fn add(&mut self, windows: Range<usize>, times: Quantile) {
+    pub fn add(&mut self, windows: Range<usize>, times: &'q Quantile) {
         if !windows.is_empty() {
             self.0.push((windows, times));
         }
@@ -179,21 +179,19 @@ impl WindowTimes {
 
     /// Goes from window to window with the values that each has.
     fn slide(self, count: usize, share: f64) -> Result<Vec<Option<f64>>, QueryError> {
-        let mut parts = Vec::with_capacity(self.0.len());
-        for (windows, times) in self.0 {
-            give_way()?;
-            parts.push((windows, times.into_numbers()));
-        }
-        let mut inside = RankedNumbers::of(parts.iter().flat_map(|(_, numbers)| numbers).map(|(number, _)| *number))?;
-        let (mut coming, mut leaving) = (parts.iter().peekable(), parts.iter().peekable());
+        let numbers = self.0.iter().flat_map(|(_, times)| times.numbers());
+        let mut inside = RankedNumbers::new(numbers.map(|(number, _)| number));
+        let (mut coming, mut leaving) = (self.0.iter().peekable(), self.0.iter().peekable());
         let mut quantiles = Vec::new();
         for window in 0..count {
             give_way()?;
-            while let Some((_, numbers)) = coming.next_if(|(windows, _)| windows.start <= window) {
-                inside.add(numbers)?;
+            while let Some((_, times)) = coming.next_if(|(windows, _)| windows.start <= window) {
+                give_way()?;
+                inside.add(times.numbers());
             }
-            while let Some((_, numbers)) = leaving.next_if(|(windows, _)| windows.end <= window) {
-                inside.remove(numbers)?;
+            while let Some((_, times)) = leaving.next_if(|(windows, _)| windows.end <= window) {
+                give_way()?;
+                inside.remove(times.numbers());
             }
             quantiles.push(inside.quantile(share));
         }
@@ -201,7 +199,7 @@ impl WindowTimes {
     }
 }
 
-/// What a value takes while windows slide over it: with its count, in its part and among all.
+/// What a value takes while windows slide over it: with its count, in a list that may be half empty.
 const BYTES_PER_VALUE: usize = 4 * size_of::<u64>();
 
 #[cfg(test)]
@@ -212,6 +210,12 @@ mod tests {
     use common::schedule::WorkPool;
     use proptest::prelude::*;
     use std::time::Duration;
+
+    fn quantile(values: &[i64]) -> Quantile {
+        let mut all = Quantile::default();
+        all.update_i64s(values);
+        all
+    }
 
     proptest! {
         #[test]
@@ -227,15 +231,15 @@ mod tests {
             let counts: Vec<i128> = (0..count).map(|window| inside(window).count() as i128).collect();
             let latest: Vec<Option<f64>> = (0..count).map(|window| Some(inside(window).max()? as f64)).collect();
             let range = windows.range();
+            let values: Vec<Quantile> = starts.iter().map(|start| quantile(&[*start])).collect();
             for keys in [windows.keys().unwrap(), windows.bounds()] {
                 let mut sums = WindowSums::new(&windows);
                 let mut times = WindowTimes::default();
-                for start in starts.iter().filter(|start| range.contains(UnixNanos(start.cast_unsigned()))) {
+                let all = starts.iter().zip(&values);
+                for (start, one) in all.filter(|(start, _)| range.contains(UnixNanos(start.cast_unsigned()))) {
                     let buckets = keys.iter().filter_map(|key| key.bucket);
                     let holding = windows.holding(buckets.map(|bucket| KeyValue::Int(bucket.truncate_time(*start))));
                     sums.add(holding.clone(), 1);
-                    let mut one = Quantile::default();
-                    one.update_i64(*start);
                     times.add(holding, one);
                 }
                 prop_assert_eq!(sums.finish(), counts.clone());
@@ -248,11 +252,10 @@ mod tests {
             parts in proptest::collection::vec((0..6usize, proptest::collection::vec(0..1_000i64, 0..20)), 0..12),
             (width, share) in (1..5usize, 0.0..1.1f64),
         ) {
+            let parts: Vec<_> = parts.iter().map(|(first, values)| (*first, quantile(values))).collect();
             let mut times = WindowTimes::default();
             let mut naive = vec![Quantile::default(); 10];
-            for (first, values) in &parts {
-                let mut part = Quantile::default();
-                part.update_i64s(values);
+            for (first, part) in &parts {
                 let windows = *first..first + width;
                 naive[windows.clone()].iter_mut().for_each(|all| all.merge(part.clone()));
                 times.add(windows, part);
@@ -286,40 +289,36 @@ mod tests {
 
     #[test]
     fn quantiles_end_with_their_query_and_within_its_memory() {
-        let times = |values: i64| {
+        let [few, many] = [100, 20_000].map(|values| quantile(&(1..=values).collect::<Vec<_>>()));
+        let times = |part| {
             let mut times = WindowTimes::default();
-            for window in 0..10 {
-                let mut part = Quantile::default();
-                part.update_i64s(&(1..=values).collect::<Vec<_>>());
-                times.add(window..window + 2, part);
-            }
+            (0..10).for_each(|window| times.add(window..window + 2, part));
             times
         };
         let small = QueryContext::new(Duration::from_secs(60), 1 << 10);
         assert!(matches!(
-            times(100).finish(11, 0.5, &small),
+            times(&few).finish(11, 0.5, &small),
             Err(QueryError::OverBudget { .. })
         ));
         assert_eq!(small.memory_used(), 0);
         // Parts of which only a sketch is left.
-        let all = times(20_000).finish(11, 0.5, &QueryContext::unlimited()).unwrap();
+        let all = times(&many).finish(11, 0.5, &QueryContext::unlimited()).unwrap();
         assert!(
             all.iter().all(|half| (half.unwrap() / 10_000.0 - 1.0).abs() < 0.005),
             "{all:?}"
         );
-        let greatest = times(20_000).finish(11, 1.0, &QueryContext::unlimited()).unwrap();
+        let greatest = times(&many).finish(11, 1.0, &QueryContext::unlimited()).unwrap();
         assert_eq!(greatest, [Some(20_000.0); 11]);
     }
 
     #[tokio::test]
     async fn a_cancelled_query_computes_no_further_windows() {
         let (pool, query) = (WorkPool::new("test", 1).unwrap(), QueryContext::unlimited());
-        let mut times = WindowTimes::default();
-        let mut one = Quantile::default();
-        one.update_i64(1);
-        times.add(0..usize::MAX, one);
         let (ended, context) = (query.clone(), query.clone());
         let work = move || {
+            let one = quantile(&[1]);
+            let mut times = WindowTimes::default();
+            times.add(0..usize::MAX, &one);
             ended.cancel();
             // So many windows would take days.
             times.finish(1 << 40, 0.5, &context)

@@ -22,6 +22,7 @@ mod members;
 mod numbers;
 mod picked;
 mod prepared;
+pub(super) mod rooted;
 #[cfg(test)]
 pub(super) mod tests;
 mod uniq;

@@ -33,6 +33,29 @@ pub(super) struct LoadedRow<'l> {
     row: u32,
 }
 
+impl LoadedRow<'_> {
+    /// The row's first value in a column, as an attribute would have it.
+    pub(super) fn first(&self, column: &Column) -> Option<AttrValue> {
+        let mut first = None;
+        self.any_cell(column, &mut |value| {
+            first = Some(value.to_value());
+            true
+        });
+        first
+    }
+
+    /// What stands for that value in the column with this number: rows with the same code have the same value.
+    pub(super) fn code(&self, column: usize) -> Option<u64> {
+        let loaded = self.columns.0.get(column)?.1.as_ref()?;
+        let place = places(loaded, self.row).next()?;
+        match &loaded.values {
+            Values::Const { .. } => Some(0),
+            Values::Dict { codes, .. } => codes.get(place),
+            _ => Some(place as u64),
+        }
+    }
+}
+
 impl Cells for LoadedRow<'_> {
     fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
         let Some((_, loaded)) = self.columns.0.iter().find(|(known, _)| known == column) else {

@@ -19,6 +19,7 @@ mod query;
 mod rows;
 mod search;
 mod source;
+mod sources;
 mod stream;
 mod summaries;
 #[cfg(test)]

@@ -221,6 +221,12 @@ impl Query {
         Ok(blocks)
     }
 
+    /// The blocks with spans of the plan's tenant, whenever these start.
+    pub(super) fn all_blocks(&self) -> Vec<Arc<StoredBlock>> {
+        let has_tenant = |block: &&Arc<StoredBlock>| block.summary.tenants.binary_search(&self.plan.tenant).is_ok();
+        self.view.blocks().filter(has_tenant).cloned().collect()
+    }
+
     /// The blocks with spans of the plan's tenant in the extent that start in its time range, or up to `distance` before
     /// or after it.
     pub(super) fn blocks_near(&self, distance: Duration) -> Vec<Arc<StoredBlock>> {

@@ -4,6 +4,7 @@
 use super::fanout;
 use super::filter::Bound;
 use super::query::Query;
+use super::sources;
 use super::top::Top;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
@@ -20,6 +21,9 @@ use std::sync::Arc;
 /// About what a found trace takes: it is in some lists, with its hash and the places of its spans in heads.
 pub(super) const BYTES_PER_TRACE: usize = 128;
 
+/// About what an id takes in a list or a set that grows, and while that is sorted.
+pub(super) const BYTES_PER_ID: usize = 40;
+
 /// The best traces so far, and how much memory is reserved for them.
 struct Best {
     top: Top,
@@ -34,22 +38,35 @@ impl Best {
 
     fn add(&mut self, query: &Query, found: HashMap<TraceId, u64>) -> Result<(), StorageError> {
         self.top.add(found);
-        make_room(query, self.top.len(), &mut self.reserved)
+        let bytes = self.top.len().saturating_mul(BYTES_PER_TRACE);
+        if let Some(more) = bytes.checked_sub(self.reserved) {
+            self.reserved = bytes;
+            query.context.reserve(more, "looking for traces")?;
+        }
+        Ok(())
     }
 }
 
-/// Reserves memory for so many traces, of which `reserved` bytes are reserved already.
-fn make_room(query: &Query, traces: usize, reserved: &mut usize) -> Result<(), StorageError> {
-    let bytes = traces.saturating_mul(BYTES_PER_TRACE);
-    if let Some(more) = bytes.checked_sub(*reserved) {
-        *reserved = bytes;
-        query.context.reserve(more, "looking for traces")?;
-    }
-    Ok(())
+/// Some traces, to which a search keeps.
+pub(super) type Among = Arc<HashSet<TraceId>>;
+
+/// Which traces are wanted.
+#[derive(Clone)]
+pub(super) struct Wanted {
+    pub(super) limit: usize,
+    pub(super) order: Order,
+    pub(super) among: Option<Among>,
 }
 
 /// The first `limit` matching traces and their ranks.
 pub(super) fn search(query: &Arc<Query>, limit: usize, order: Order) -> Result<Vec<(u64, TraceId)>, StorageError> {
+    let among = None;
+    search_for(query, &Wanted { limit, order, among })
+}
+
+/// The matching traces that are wanted, and their ranks.
+pub(super) fn search_for(query: &Arc<Query>, wanted: &Wanted) -> Result<Vec<(u64, TraceId)>, StorageError> {
+    let Wanted { limit, order, .. } = *wanted;
     if limit == 0 {
         return Ok(Vec::new());
     }
@@ -60,71 +77,54 @@ pub(super) fn search(query: &Arc<Query>, limit: usize, order: Order) -> Result<V
         if is_over(&best.top, order, head.max_start) {
             break;
         }
-        let found = of_source(query, &mut query.head_rows(head)?, limit, order, best.top.threshold())?;
+        let found = of_source(query, &mut query.head_rows(head)?, wanted, best.top.threshold())?;
         best.add(query, found.unwrap_or_default())?;
     }
     let mut blocks = query.blocks_within()?;
     blocks.sort_by_key(|block| std::cmp::Reverse(block.summary.max_start));
-    let Best { top, reserved } = of_blocks(query, blocks, limit, order, best)?;
+    let Best { top, reserved } = of_blocks(query, blocks, wanted, best)?;
     // From here on whoever asks for them reserves what they take.
     query.context.release(reserved);
     Ok(top.into_best())
 }
 
-/// All traces that were found so far, and how much memory is reserved for them.
-#[derive(Default)]
-struct AllTraces {
-    traces: HashSet<TraceId>,
-    reserved: usize,
-}
-
-impl AllTraces {
-    fn add(&mut self, query: &Query, found: HashMap<TraceId, u64>) -> Result<(), StorageError> {
-        self.traces.extend(found.into_keys());
-        make_room(query, self.traces.len(), &mut self.reserved)
+/// All traces with a matching span, some of them more than once, and how much memory is reserved for them.
+pub(super) fn all_traces(query: &Arc<Query>, among: Option<Among>) -> Result<(Vec<TraceId>, usize), StorageError> {
+    if among.as_ref().is_some_and(|among| among.is_empty()) {
+        return Ok((Vec::new(), 0));
     }
-}
-
-/// All traces with a matching span, and how much memory is reserved for them.
-pub(super) fn all_traces(query: &Arc<Query>) -> Result<(Vec<TraceId>, usize), StorageError> {
-    let mut all = AllTraces::default();
-    for head in query.heads_within() {
-        let found = all_in(query, &mut query.head_rows(head)?)?;
-        all.add(query, found.unwrap_or_default())?;
-    }
-    let (blocks, all) = (query.blocks_within()?, Arc::new(Mutex::new(all)));
-    let (shared, known, parts) = (query.clone(), all.clone(), blocks.len());
-    fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| {
-        let Some(block) = blocks.get(part) else {
-            return Ok(ControlFlow::Break(()));
+    let all: Arc<Mutex<Vec<TraceId>>> = Arc::default();
+    let known = all.clone();
+    sources::for_each(query, sources::within(query)?, move |query, reader| {
+        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
+            return Ok(ControlFlow::Continue(()));
         };
-        let found = shared.read_block(block, |rows| all_in(&shared, rows))?;
-        if let Some(found) = found {
-            shared.count_block();
-            known.lock().add(&shared, found)?;
-        }
+        reader.count(query);
+        let traces = reader.source().traces_of(query.tenant(), &matching)?.into_iter();
+        let mut found: Vec<TraceId> = traces.map(|(trace, _)| trace).collect();
+        found.dedup();
+        found.retain(|trace| among.as_ref().is_none_or(|among| among.contains(trace)));
+        query
+            .context
+            .reserve(found.len() * BYTES_PER_ID, "looking for traces")?;
+        known.lock().extend(found);
         Ok(ControlFlow::Continue(()))
     })?;
-    let AllTraces { traces, reserved } = std::mem::take(&mut *all.lock());
-    Ok((traces.into_iter().collect(), reserved))
-}
-
-fn all_in(query: &Query, rows: &mut dyn RowSource) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
-    of_source(query, rows, usize::MAX, Order::Newest, None)
+    let all = std::mem::take(&mut *all.lock());
+    let reserved = all.len() * BYTES_PER_ID;
+    Ok((all, reserved))
 }
 
 fn of_blocks(
     query: &Arc<Query>,
     blocks: Vec<Arc<StoredBlock>>,
-    limit: usize,
-    order: Order,
+    wanted: &Wanted,
     best: Best,
 ) -> Result<Best, StorageError> {
     let walk = Arc::new(Walk {
         query: query.clone(),
         blocks,
-        limit,
-        order,
+        wanted: wanted.clone(),
         best: Mutex::new(best),
     });
     // The newest block mostly has the whole answer: nobody need help before that is known.
@@ -142,8 +142,7 @@ fn of_blocks(
 struct Walk {
     query: Arc<Query>,
     blocks: Vec<Arc<StoredBlock>>,
-    limit: usize,
-    order: Order,
+    wanted: Wanted,
     best: Mutex<Best>,
 }
 
@@ -155,13 +154,13 @@ impl Walk {
         };
         let threshold = {
             let best = self.best.lock();
-            if is_over(&best.top, self.order, block.summary.max_start) {
+            if is_over(&best.top, self.wanted.order, block.summary.max_start) {
                 return Ok(ControlFlow::Break(()));
             }
             best.top.threshold()
         };
         let found = self.query.read_block(block, |rows| {
-            let found = of_source(&self.query, rows, self.limit, self.order, threshold)?;
+            let found = of_source(&self.query, rows, &self.wanted, threshold)?;
             if found.is_some() {
                 self.query.count_block();
             }
@@ -182,10 +181,10 @@ fn is_over(top: &Top, order: Order, max_start: u64) -> bool {
 fn of_source(
     query: &Query,
     rows: &mut dyn RowSource,
-    limit: usize,
-    order: Order,
+    wanted: &Wanted,
     threshold: Option<u64>,
 ) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
+    let Wanted { limit, order, .. } = *wanted;
     let mut range = query.range();
     let least = threshold.unwrap_or_default();
     let found = match order {
@@ -202,8 +201,15 @@ fn of_source(
             query.filter.select(rows, query.tenant(), &[duration, range])?
         }
     };
-    let Some(matching) = found else { return Ok(None) };
+    let Some(mut matching) = found else { return Ok(None) };
     query.count_rows(rows);
+    if let Some(among) = &wanted.among {
+        let mut kept = RowSet::empty(matching.rows());
+        let traces = rows.traces_of(query.tenant(), &matching)?.into_iter();
+        let traces = traces.filter(|(trace, _)| among.contains(trace));
+        traces.for_each(|(_, rows)| kept.insert_range(rows));
+        matching.intersect(&kept);
+    }
     if matching.is_empty() {
         return Ok(Some(HashMap::new()));
     }

@@ -119,16 +119,13 @@ impl Quantile {
 
     /// All numbers, each with how often it was there, for those who take some away again. Of more than [`EXACT_VALUES`] only the
     /// least and the greatest are exact, and the others as near as [`RELATIVE_ERROR`] says. What is no number is left out.
-    pub fn into_numbers(self) -> Vec<(f64, u64)> {
-        let ints = self.ints.into_iter().map(|int| int as f64);
-        let mut numbers: Vec<(f64, u64)> = ints.chain(self.floats).map(|number| (number, 1)).collect();
-        if let Some(spilled) = &self.spilled {
-            numbers.extend(spilled.all_numbers());
-        }
-        numbers
+    pub fn numbers(&self) -> impl Iterator<Item = (f64, u64)> {
+        let ints = self.ints.iter().map(|int| *int as f64);
+        let kept = ints.chain(self.floats.iter().copied()).map(|number| (number, 1));
+        kept.chain(self.spilled.iter().flat_map(|spilled| spilled.all_numbers()))
     }
 
-    /// The length of the list that [`Self::into_numbers`] gives, or a little more.
+    /// How many [`Self::numbers`] gives, or a little more.
     pub fn number_count(&self) -> usize {
         let many = self.spilled.as_ref();
         self.ints.len() + self.floats.len() + many.map_or(0, |spilled| spilled.numbers.buckets() + 2)

@@ -193,11 +193,14 @@ fn quantiles_tell_their_numbers() {
     few.update_f64(0.5);
     few.update_text(&text("x"));
     assert_eq!(few.number_count(), 4);
-    assert_eq!(few.into_numbers(), [(3.0, 1), (-1.0, 1), (3.0, 1), (0.5, 1)]);
+    assert_eq!(
+        few.numbers().collect::<Vec<_>>(),
+        [(3.0, 1), (-1.0, 1), (3.0, 1), (0.5, 1)]
+    );
     let mut many = Quantile::default();
     many.update_i64s(&(-500..30_000).collect::<Vec<_>>());
     let length = many.number_count();
-    let mut numbers = many.into_numbers();
+    let mut numbers: Vec<_> = many.numbers().collect();
     assert!(numbers.len() <= length);
     numbers.sort_by(|a, b| a.0.total_cmp(&b.0));
     assert_eq!(numbers.iter().map(|(_, times)| times).sum::<u64>(), 30_500);

@@ -149,8 +149,7 @@ impl Cells for SpanCells<'_> {
                 let (start, end) = judge.times();
                 Some(ColumnValue::Duration(end - start).to_value())
             }
-            TraceField::RootName => judge.first(&Column::Field(SpanField::Name), judge.root()?),
-            TraceField::RootService => judge.first(&Column::service(), judge.root()?),
+            TraceField::RootName | TraceField::RootService => judge.first(&field.column_of_root()?, judge.root()?),
             TraceField::Children => {
                 let counts = judge.children.get_or_init(|| judge.forest().child_counts());
                 number(counts.get(span as usize).copied()?)

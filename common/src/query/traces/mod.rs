@@ -16,6 +16,7 @@ mod forest;
 mod groups;
 mod judge;
 mod program;
+mod required;
 mod sets;
 mod summary;
 mod table;
@@ -26,6 +27,7 @@ pub use super::expr::Relation;
 pub use candidates::candidates;
 pub use groups::{SpanFunction, SpanGrouping, SpanGroupsQuery, SpanKey};
 pub use program::TraceProgram;
+pub use required::required_span;
 pub use summary::{FoundSet, FoundSpan, RootSpan, SpanCounts, TraceSummary};
 pub use table::{SpanNode, SpanTable, TraceSpans};
 

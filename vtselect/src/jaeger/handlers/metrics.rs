@@ -14,7 +14,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use common::contract::{QueryContext, QueryError};
 use common::query::scalar::format_rfc3339;
-use common::query::states::{Partial as _, State as Known};
+use common::query::states::StateList;
 use common::query::{
     AggregateQuery, Answer, Column, Filter, Function, FunctionKind, GroupKey, Groups, Plan, Predicate, Shape, SpanField,
 };
@@ -118,7 +118,7 @@ impl Chart {
 
     fn series(&self, groups: &Groups, query: &QueryContext) -> Result<Series, QueryError> {
         let windows = &self.windows;
-        let mut found: BTreeMap<(String, String), Numbers> = BTreeMap::new();
+        let mut found: BTreeMap<(String, String), Numbers<'_>> = BTreeMap::new();
         for group in 0..groups.len() {
             if group % GROUPS_PER_TURN == 0 {
                 give_way()?;
@@ -137,18 +137,16 @@ impl Chart {
                 failed: WindowSums::new(windows),
                 times: WindowTimes::default(),
             });
-            match groups.states_of(group).as_slice() {
-                [Known::Quantile(more)] => {
-                    query.reserve(more.memory_bytes(), "computing quantiles")?;
-                    numbers.times.add(holding, more.clone());
-                }
-                [Known::Count(calls), rest @ ..] => {
-                    numbers.calls.add(holding.clone(), calls.get().into());
-                    if let [Known::Count(failed)] = rest {
-                        numbers.failed.add(holding, failed.get().into());
-                    }
-                }
-                _ => {}
+            let count = |function| match groups.states(function)? {
+                StateList::Count(counts) => Some(i128::from(counts.get(group)?.get())),
+                _ => None,
+            };
+            numbers.calls.add(holding.clone(), count(0).unwrap_or_default());
+            numbers.failed.add(holding.clone(), count(1).unwrap_or_default());
+            if let Some(StateList::Quantile(all)) = groups.states(0)
+                && let Some(times) = all.get(group)
+            {
+                numbers.times.add(holding, times);
             }
         }
         let mut series = Series::new();
@@ -159,7 +157,7 @@ impl Chart {
         Ok(series)
     }
 
-    fn values(&self, numbers: Numbers, query: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
+    fn values(&self, numbers: Numbers<'_>, query: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
         let calls = numbers.calls.finish();
         Ok(match self.measure {
             Measure::Calls => {
@@ -300,10 +298,10 @@ const GROUPS_PER_TURN: usize = 1 << 8;
 const BYTES_PER_POINT: usize = 2 * size_of::<i128>() + size_of::<Option<f64>>();
 
 /// What is known of a service, or of one of its operations.
-struct Numbers {
+struct Numbers<'g> {
     calls: WindowSums,
     failed: WindowSums,
-    times: WindowTimes,
+    times: WindowTimes<'g>,
 }
 
 /// Values over time, by service and operation.

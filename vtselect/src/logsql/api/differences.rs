@@ -162,7 +162,8 @@ impl ListedField {
     /// `None` for fields that say nothing: one value everywhere, or hardly any selected span with a value.
     fn of(field: FieldDifferences, all: Sides, limit: usize) -> Option<Self> {
         let FieldDifferences { column, count, values } = field;
-        if count == Some(1) {
+        // Exceptions say that spans failed, not what sets them apart.
+        if count == Some(1) || matches!(column, Column::Event { .. } | Column::Link { .. }) {
             return None;
         }
         let frequent = values

@@ -2,11 +2,11 @@
 
 use super::super::plan::value;
 use super::super::traceql::ast::Field;
-use super::super::traceql::attribute::{Attribute, Intrinsic, Name};
+use super::super::traceql::attribute::{Attribute, Intrinsic, Name, Scope};
 use super::super::traceql::{Type, kind_name, status_name};
 use super::series::LabelValue;
 use crate::go::duration;
-use common::query::{Column, Expr, KeyValue};
+use common::query::{AttrLevel, Column, EventField, Expr, KeyValue, LinkField, SpanField};
 use common::span::{SpanKind, StatusCode};
 
 /// What a span has of an attribute.
@@ -66,4 +66,34 @@ fn is_always_there(attribute: &Attribute) -> bool {
         Duration | Kind | Status | StatusMessage | InstrumentationName | InstrumentationVersion | Intrinsic::Name
     );
     is_there && !attribute.of_parent
+}
+
+/// How TraceQL names a column that `compare()` looks at.
+pub(super) fn attribute_of(column: &Column) -> Attribute {
+    let field = match column {
+        Column::Attr { level, key } => {
+            let scope = match level {
+                AttrLevel::Resource => Scope::Resource,
+                AttrLevel::Scope => Scope::Instrumentation,
+                AttrLevel::Span => Scope::Span,
+            };
+            return Name::Key(scope, key.clone()).into();
+        }
+        Column::Event {
+            field: EventField::Attr(key),
+            ..
+        } => return Name::Key(Scope::Event, key.clone()).into(),
+        Column::Link {
+            field: LinkField::Attr(key),
+            ..
+        } => return Name::Key(Scope::Link, key.clone()).into(),
+        Column::Event { .. } => "event:name",
+        Column::Field(SpanField::Kind) => "kind",
+        Column::Field(SpanField::StatusCode) => "status",
+        Column::Field(SpanField::StatusMessage) => "statusMessage",
+        Column::Field(SpanField::ScopeName) => "instrumentation:name",
+        Column::Field(SpanField::ScopeVersion) => "instrumentation:version",
+        Column::Field(_) | Column::Link { .. } => "name",
+    };
+    Attribute::intrinsic(field).unwrap_or_else(|| Attribute::unscoped(field))
 }

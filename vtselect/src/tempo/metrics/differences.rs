@@ -2,9 +2,9 @@
 
 use super::super::plan::PlanError;
 use super::super::traceql::ast::{Field, Stage};
-use super::super::traceql::attribute::{Attribute, Name, Scope};
+use super::super::traceql::attribute::Attribute;
 use super::Intervals;
-use super::attributes::label_value;
+use super::attributes::{attribute_of, label_value};
 use super::function::{sampling_key, weight};
 use super::groups::{Hold, Numbers};
 use super::request::Request;
@@ -16,12 +16,13 @@ use common::query::scalar::Bucket;
 use common::query::states::{StateList, StateMut};
 use common::query::traces::{SpanFunction, SpanGroupsQuery, SpanKey, candidates};
 use common::query::{
-    AttrLevel, Column, Counted, CountedOf, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, Groups, KeyValue,
-    Plan, Predicate, Shape, SpanField,
+    Column, Counted, CountedOf, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, Groups, KeyValue, Plan,
+    Predicate, Shape, SpanField, TraceField,
 };
 use common::schedule::give_way;
 use common::value::AttrValue;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What the spans of a series are.
 const KIND: &str = "__meta_type";
@@ -30,6 +31,12 @@ const TOO_MANY: &str = "__too_many_values__";
 
 /// Fields that each span has. Storage does not count those where they are unset.
 const ALWAYS_THERE: [Column; 2] = [Column::Field(SpanField::Kind), Column::Field(SpanField::StatusCode)];
+
+/// What is compared of the root of each span's trace, with its name.
+const ROOT_FIELDS: [(TraceField, &str); 2] = [
+    (TraceField::RootName, "rootName"),
+    (TraceField::RootService, "rootServiceName"),
+];
 
 /// How many values are given of each attribute if the query does not say.
 const VALUES: usize = 10;
@@ -130,15 +137,27 @@ impl Differences {
 
     /// How many spans have these values, counted in whole traces, whenever they start.
     pub(super) fn plan_of_traces(&self, tenant: TenantId, of_each: Vec<FieldValues>) -> Plan {
-        self.plan_of_traces_by(tenant, of_each, None)
+        self.plan_of_traces_by(tenant, of_each, None, &[])
     }
 
     /// The same by interval.
     pub(super) fn plan_of_traces_over_time(&self, tenant: TenantId, of_each: Vec<FieldValues>) -> Plan {
-        self.plan_of_traces_by(tenant, of_each, self.intervals.bucket())
+        self.plan_of_traces_by(tenant, of_each, self.intervals.bucket(), &[])
     }
 
-    fn plan_of_traces_by(&self, tenant: TenantId, of_each: Vec<FieldValues>, bucket: Option<Bucket>) -> Plan {
+    /// How many spans have each root, by interval.
+    pub(super) fn plan_of_roots(&self, tenant: TenantId) -> Plan {
+        let roots = ROOT_FIELDS.map(|(field, _)| field);
+        self.plan_of_traces_by(tenant, Vec::new(), self.intervals.bucket(), &roots)
+    }
+
+    fn plan_of_traces_by(
+        &self,
+        tenant: TenantId,
+        of_each: Vec<FieldValues>,
+        bucket: Option<Bucket>,
+        roots: &[TraceField],
+    ) -> Plan {
         let (filter, stages) = self.spans.stages();
         let start = match bucket {
             Some(_) => Column::Field(SpanField::Start).into(),
@@ -152,6 +171,10 @@ impl Differences {
                 bucket: None,
             },
         ];
+        by.extend(roots.iter().map(|field| SpanKey {
+            of: Expr::Trace(*field),
+            bucket: None,
+        }));
         by.extend(self.extrapolates.then(sampling_key));
         let functions = vec![SpanFunction {
             kind: FunctionKind::Count,
@@ -247,13 +270,14 @@ impl Differences {
     }
 
     /// The series of each attribute: those of the values that most spans have, and how many spans have any. Fields in `left_out` were
-    /// not counted.
+    /// not counted; nor were those of roots, unless `roots` is the answer to [`Self::plan_of_roots`].
     ///
     /// # Errors
     /// Those of `hold`.
     pub(super) fn series(
         &self,
         counts: &ValueCounts,
+        roots: Option<&Groups>,
         left_out: &BTreeSet<Column>,
         hold: Hold<'_>,
     ) -> Result<Vec<Series>, QueryError> {
@@ -261,19 +285,26 @@ impl Differences {
             // The states stay where they are; what is known of them is about as large.
             hold(2 * groups.own_bytes())?;
         }
-        let (fields, mut too_many) = self.fields(counts);
-        too_many.extend(left_out.iter().cloned());
+        let (fields, too_many) = self.fields(counts);
+        let name = |column: &Column| Arc::from(attribute_of(column).to_string());
+        let mut too_many: BTreeSet<Arc<str>> = too_many.union(left_out).map(name).collect();
+        let named = |((column, is_selected), values)| ((name(&column), is_selected), values);
+        let mut fields: Fields<Arc<str>> = fields.into_iter().map(named).collect();
+        match roots {
+            Some(roots) => self.add_roots(roots, &mut fields)?,
+            None => too_many.extend(ROOT_FIELDS.map(|(_, name)| Arc::from(name))),
+        }
         let mut series = Vec::new();
-        for ((column, is_selected), values) in fields {
+        for ((name, is_selected), values) in fields {
             give_way()?;
             hold((self.values.min(values.len()) + 1) * self.intervals.len() * size_of::<f64>())?;
             if values.keys().flatten().count() > self.values {
-                too_many.insert(column.clone());
+                too_many.insert(name.clone());
             }
-            self.add_field(&column, is_selected, values, &mut series);
+            self.add_field(&name, is_selected, values, &mut series);
         }
-        for column in too_many {
-            let labels = labels(ERROR, TOO_MANY, &column, LabelValue::nil());
+        for name in too_many {
+            let labels = labels(ERROR, TOO_MANY, &name, LabelValue::nil());
             series.push(Series::new(labels, Vec::new()));
         }
         series.sort_by(|a, b| a.labels.cmp(&b.labels));
@@ -308,11 +339,34 @@ impl Differences {
         (fields, too_many)
     }
 
+    /// Adds the answer to [`Self::plan_of_roots`]. Spans of traces without a root have no value.
+    fn add_roots(&self, groups: &Groups, fields: &mut Fields<Arc<str>>) -> Result<(), QueryError> {
+        let Some(StateList::Count(counts)) = groups.states(0) else {
+            return Ok(());
+        };
+        let names = ROOT_FIELDS.map(|(_, name)| (Arc::<str>::from(name), Attribute::unscoped(name)));
+        for (group, spans) in counts.iter().enumerate() {
+            give_way()?;
+            let mut key = groups.key(group);
+            let interval = self.interval(match key.next() {
+                Some(KeyValue::Int(time)) => Some(time),
+                _ => None,
+            });
+            let is_selected = key.next() == Some(KeyValue::Bool(true));
+            for ((name, attribute), value) in names.iter().zip(key).filter(|(_, value)| *value != KeyValue::Nothing) {
+                let values = fields.entry((name.clone(), is_selected)).or_default();
+                let numbers = values.entry(Some(label_value(attribute, value))).or_default();
+                numbers.extend(interval.map(|interval| (interval, spans.get() as f64)));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds those of all spans that have no value yet of a field which each span has. Whole traces do not say how many spans there are.
     fn add_unset(&self, groups: &Groups, fields: &mut Fields) {
         let mut all: BTreeMap<(bool, usize), f64> = BTreeMap::new();
         for counted in DifferencesQuery::counted(groups).filter(|counted| counted.of == CountedOf::All) {
-            if let Some(interval) = self.interval(&counted) {
+            if let Some(interval) = self.interval(counted.time) {
                 *all.entry((counted.is_selected, interval)).or_default() += counted.spans as f64;
             }
         }
@@ -330,14 +384,12 @@ impl Differences {
     }
 
     /// Where spans are counted; `None` outside of the time range.
-    fn interval(&self, counted: &Counted<'_>) -> Option<usize> {
-        counted
-            .time
-            .map_or(Some(0), |time| self.intervals.place(time.cast_unsigned()))
+    fn interval(&self, time: Option<i64>) -> Option<usize> {
+        time.map_or(Some(0), |time| self.intervals.place(time.cast_unsigned()))
     }
 
     fn add(&self, counted: Counted<'_>, fields: &mut Fields) {
-        let Some(interval) = self.interval(&counted) else {
+        let Some(interval) = self.interval(counted.time) else {
             return;
         };
         let (column, value) = match counted.of {
@@ -354,21 +406,20 @@ impl Differences {
     }
 
     /// Adds the series of one field.
-    fn add_field(&self, column: &Column, is_selected: bool, mut values: Values, series: &mut Vec<Series>) {
+    fn add_field(&self, name: &Arc<str>, is_selected: bool, mut values: Values, series: &mut Vec<Series>) {
         let (kind, total) = match is_selected {
             true => ("selection", "selection_total"),
             false => ("baseline", "baseline_total"),
         };
         let all: Vec<(usize, f64)> = values.values().flatten().copied().collect();
-        series.push(self.dense(labels(KIND, total, column, LabelValue::nil()), all));
+        series.push(self.dense(labels(KIND, total, name, LabelValue::nil()), all));
         values.remove(&None);
         let mut values: Vec<(Option<LabelValue>, Numbers)> = values.into_iter().collect();
         let spans = |numbers: &[(usize, f64)]| numbers.iter().map(|(_, spans)| spans).sum::<f64>();
         values.sort_by(|(_, a), (_, b)| spans(b).total_cmp(&spans(a)));
         let values = values.into_iter().take(self.values);
-        series.extend(
-            values.filter_map(|(value, numbers)| Some(self.dense(labels(KIND, kind, column, value?), numbers))),
-        );
+        series
+            .extend(values.filter_map(|(value, numbers)| Some(self.dense(labels(KIND, kind, name, value?), numbers))));
     }
 
     /// The fields of which not all values are given.
@@ -397,35 +448,11 @@ impl Differences {
 }
 
 /// The values of fields, of the selection (`true`) and of all others.
-type Fields = BTreeMap<(Column, bool), Values>;
+type Fields<F = Column> = BTreeMap<(F, bool), Values>;
 
 /// Spans of each value by interval; of all other values under `None`.
 type Values = BTreeMap<Option<LabelValue>, Vec<(usize, f64)>>;
 
-fn labels(kind: &str, of: &str, column: &Column, value: LabelValue) -> Vec<Label> {
-    vec![
-        (kind.into(), LabelValue::Text(of.into())),
-        (attribute_of(column).to_string().into(), value),
-    ]
-}
-
-/// How TraceQL names a column.
-fn attribute_of(column: &Column) -> Attribute {
-    let field = match column {
-        Column::Attr { level, key } => {
-            let scope = match level {
-                AttrLevel::Resource => Scope::Resource,
-                AttrLevel::Scope => Scope::Instrumentation,
-                AttrLevel::Span => Scope::Span,
-            };
-            return Name::Key(scope, key.clone()).into();
-        }
-        Column::Field(SpanField::Kind) => "kind",
-        Column::Field(SpanField::StatusCode) => "status",
-        Column::Field(SpanField::StatusMessage) => "statusMessage",
-        Column::Field(SpanField::ScopeName) => "instrumentation:name",
-        Column::Field(SpanField::ScopeVersion) => "instrumentation:version",
-        Column::Field(_) | Column::Event { .. } | Column::Link { .. } => "name",
-    };
-    Attribute::intrinsic(field).unwrap_or_else(|| Attribute::unscoped(field))
+fn labels(kind: &str, of: &str, name: &Arc<str>, value: LabelValue) -> Vec<Label> {
+    vec![(kind.into(), LabelValue::Text(of.into())), (name.clone(), value)]
 }

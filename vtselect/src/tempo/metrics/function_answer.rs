@@ -28,6 +28,8 @@ pub(super) enum FunctionAnswer {
     Differences {
         of: Arc<Differences>,
         counts: ValueCounts,
+        /// The same of the roots of their traces, unless these are too many
+        roots: Option<Groups>,
         /// Fields that were not counted
         left_out: BTreeSet<Column>,
     },
@@ -107,7 +109,12 @@ impl FunctionAnswer {
                 }
                 Ok((series, is_cut))
             }
-            Self::Differences { of, counts, left_out } => Ok((of.series(&counts, &left_out, hold)?, false)),
+            Self::Differences {
+                of,
+                counts,
+                roots,
+                left_out,
+            } => Ok((of.series(&counts, roots.as_ref(), &left_out, hold)?, false)),
         }
     }
 }
@@ -147,12 +154,7 @@ impl<'a> Questions<'a> {
                 ValueCounts::OverTime { all, frequent }
             }
         };
-        let answer = FunctionAnswer::Differences {
-            of,
-            counts,
-            left_out: BTreeSet::new(),
-        };
-        Ok((answer, self.stats))
+        self.with_roots(tenant, of, counts, BTreeSet::new()).await
     }
 
     /// Where spans are counted in whole traces, which are read for the values of the fields that single spans tell.
@@ -177,7 +179,37 @@ impl<'a> Questions<'a> {
                 }
             };
         }
-        let answer = FunctionAnswer::Differences { of, counts, left_out };
+        self.with_roots(tenant, of, counts, left_out).await
+    }
+
+    /// Asks for the roots, too. That takes memory for each trace: where there is not enough, the other fields are given all the same.
+    async fn with_roots(
+        mut self,
+        tenant: TenantId,
+        of: Arc<Differences>,
+        counts: ValueCounts,
+        left_out: BTreeSet<Column>,
+    ) -> Result<(FunctionAnswer, ScanStats), ApiError> {
+        let query = self.asking.context();
+        let before = query.memory_used();
+        let roots = match self.asking.ask(of.plan_of_roots(tenant)).await {
+            Err(QueryError::OverBudget { .. }) => {
+                // A plan that fails gives nothing back.
+                query.release(query.memory_used().saturating_sub(before));
+                None
+            }
+            answer => {
+                let ((groups, stats), of) = (groups_of(answer?)?, of.clone());
+                self.stats.add(&stats);
+                Some(self.asking.work(move || of.of_traces(groups)).await?)
+            }
+        };
+        let answer = FunctionAnswer::Differences {
+            of,
+            counts,
+            roots,
+            left_out,
+        };
         Ok((answer, self.stats))
     }
 

@@ -18,7 +18,7 @@ pub(super) fn weighted(parts: &[Weighted<'_>], shares: &[f64]) -> Vec<f64> {
     let mut numbers: Vec<(f64, f64)> = Vec::new();
     for (part, count, weight) in parts {
         let mut zeros = *count;
-        for (number, times) in Quantile::clone(part).into_numbers() {
+        for (number, times) in part.numbers() {
             zeros = zeros.saturating_sub(times);
             numbers.push((number, times as f64 * weight));
         }

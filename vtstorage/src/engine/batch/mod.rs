@@ -25,7 +25,7 @@ pub use level::DecodeLimits;
 pub use origin_cache::OriginCache;
 pub use source::BatchRows;
 pub use span_encoder::SpanEncoder;
-pub use spans::{SpanReader, read_resource, read_scope, text_value};
+pub use spans::{SpanReader, read_attributes, read_resource, read_scope, text_value};
 
 use bytes::Bytes;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};

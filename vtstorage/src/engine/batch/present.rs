@@ -1,46 +1,43 @@
 //! Which attributes the spans of a batch have.
 
-use super::{BatchRows, CellColumn, CellKind, SpanReader, read_resource, read_scope};
+use super::{BatchRows, Cell, CellColumn, CellKind, CellTable, SpanReader};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
-use common::query::{AttrLevel, Column, present_keys};
+use common::query::{Column, own_attributes};
 use std::collections::BTreeSet;
 
 impl BatchRows<'_> {
-    /// The attributes of spans, resources and scopes that `wanted` rows may have.
+    /// The attributes of spans, events and links that `wanted` rows may have.
     pub fn attributes(&self, wanted: &RowSet) -> Result<BTreeSet<Column>, StorageError> {
         let batch = self.batch;
-        let own = batch.spans.columns.iter().filter_map(|column| match column {
-            CellColumn::Attr(key) => Some(Column::span(batch.text(*key))),
-            _ => None,
-        });
-        let mut found: BTreeSet<Column> = own.collect();
+        let mut found: BTreeSet<Column> = self.keys(&batch.spans).map(Column::span).collect();
+        found.extend(self.keys(&batch.event_cells).map(Column::event));
+        found.extend(self.keys(&batch.link_cells).map(Column::link));
         // Only the span itself tells the keys of what has no column of its own.
-        let spill = batch.spans.column(CellColumn::Spill);
         let mut reader = SpanReader::new(batch);
         for row in wanted.iter().map(|row| row as usize) {
-            let mut cells = batch.row_cells(row).iter();
-            if cells.any(|cell| cell.kind == CellKind::Map || Some(cell.column) == spill) {
-                let span = reader.span(row)?;
-                present_keys(&span.attributes, &mut |key| {
-                    found.insert(Column::span(key));
-                });
-            }
-        }
-        for (level, origins) in [
-            (AttrLevel::Resource, &batch.resources),
-            (AttrLevel::Scope, &batch.scopes),
-        ] {
-            for origin in origins {
-                let attributes = match level {
-                    AttrLevel::Scope => read_scope(origin)?.attributes,
-                    _ => read_resource(origin)?.attributes,
-                };
-                present_keys(&attributes, &mut |key| {
-                    found.insert(Column::Attr { level, key });
-                });
+            let of_event = |event| hides_keys(&batch.event_cells, batch.event_cells(event));
+            let of_link = |link| hides_keys(&batch.link_cells, batch.link_cells(link));
+            if hides_keys(&batch.spans, batch.row_cells(row))
+                || batch.row_events(row).any(of_event)
+                || batch.row_links(row).any(of_link)
+            {
+                found.extend(own_attributes(&reader.span(row)?));
             }
         }
         Ok(found)
     }
+
+    fn keys(&self, table: &CellTable) -> impl Iterator<Item = &str> {
+        table.columns.iter().filter_map(|column| match column {
+            CellColumn::Attr(key) => Some(self.batch.text(*key)),
+            _ => None,
+        })
+    }
+}
+
+/// Whether some cells have keys that are no columns of their table.
+fn hides_keys(table: &CellTable, cells: &[Cell]) -> bool {
+    let is_spill = |cell: &Cell| matches!(table.columns.get(cell.column as usize), Some(CellColumn::Spill));
+    cells.iter().any(|cell| cell.kind == CellKind::Map || is_spill(cell))
 }

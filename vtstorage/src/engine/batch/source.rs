@@ -3,9 +3,9 @@
 
 use super::gather::Gather;
 use super::keyed::{self, Keyed, cell_of, low32};
-use super::{CellColumn, Origin, SpanBatch, SpanRow, Text};
+use super::{CellColumn, Origin, SpanBatch, SpanRow, Text, read_attributes};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Texts, Values};
+use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, Texts, TraceRuns, Values};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::otlp::view::{GroupView, OriginView, ValueView};
 use common::otlp::wire::WireError;
@@ -275,6 +275,31 @@ impl RowSource for BatchRows<'_> {
         let of_trace = |r: &SpanRow| r.hash == hash && r.trace_id == trace;
         let rows = self.batch.rows.iter().enumerate();
         Ok(rows.filter(|(_, r)| of_trace(r)).map(|(row, _)| row as u32).collect())
+    }
+
+    fn traces_of(&mut self, _: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError> {
+        let run = |row: u32| Some((self.batch.rows.get(row as usize)?.trace_id, row..row + 1));
+        Ok(want.iter().filter_map(run).collect())
+    }
+
+    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError> {
+        let mut found = RowSet::empty(want.rows());
+        let is_root = |row: &u32| self.batch.rows.get(*row as usize).is_some_and(|r| r.parent.is_zero());
+        want.iter().filter(is_root).for_each(|row| found.insert(row));
+        Ok(found)
+    }
+
+    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError> {
+        let (origins, (rows, numbers)) = match level {
+            AttrLevel::Scope => (&self.batch.scopes, self.field(want, |r| u64::from(r.scope))),
+            _ => (&self.batch.resources, self.field(want, |r| u64::from(r.resource))),
+        };
+        let attributes = origins.iter().map(|origin| read_attributes(level, origin));
+        Ok(Origins {
+            rows,
+            numbers: numbers.into(),
+            attributes: attributes.collect::<Result<_, _>>()?,
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use crate::engine::error::StorageError;
 use common::otlp::view::{AttrView, ValueView};
 use common::otlp::wire::{Fields, WireError};
 use common::otlp::{SharedResources, decode};
+use common::query::AttrLevel;
 use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
@@ -168,6 +169,14 @@ pub fn read_resource(origin: &[u8]) -> Result<Resource, WireError> {
 /// The scope in an [`super::Origin`].
 pub fn read_scope(origin: &[u8]) -> Result<Scope, WireError> {
     decode::scope_of(origin)
+}
+
+/// The attributes of the scope in an [`super::Origin`] if `level` says so, and else those of the resource.
+pub fn read_attributes(level: AttrLevel, origin: &[u8]) -> Result<Vec<Attribute>, WireError> {
+    Ok(match level {
+        AttrLevel::Scope => read_scope(origin)?.attributes,
+        AttrLevel::Resource | AttrLevel::Span => read_resource(origin)?.attributes,
+    })
 }
 
 impl SpanBatch {

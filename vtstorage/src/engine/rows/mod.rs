@@ -12,8 +12,8 @@ pub use texts::Texts;
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
 use common::ids::{SpanId, TenantId, TraceId};
-use common::query::Column;
-use common::value::AttrValue;
+use common::query::{AttrLevel, Column};
+use common::value::{AttrValue, Attribute};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -61,6 +61,19 @@ pub enum Values {
 pub struct Loaded {
     pub rows: LoadedRows,
     pub values: Values,
+}
+
+/// Rows of one trace that follow each other, ascending. Each run has a wanted row, and maybe others; a trace may have several runs.
+pub type TraceRuns = Vec<(TraceId, Range<u32>)>;
+
+/// The resources or the scopes of some rows, of which many share one.
+#[derive(Clone, Debug)]
+pub struct Origins {
+    pub rows: LoadedRows,
+    /// For each of these rows the number of its origin
+    pub numbers: Numbers,
+    /// The attributes of each origin
+    pub attributes: Vec<Vec<Attribute>>,
 }
 
 impl Values {
@@ -150,6 +163,15 @@ pub trait RowSource {
 
     /// The rows of a trace of `tenant`: contiguous in a block; a head batch gives what covers them.
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError>;
+
+    /// The traces of the rows of `want`, which are of `tenant`.
+    fn traces_of(&mut self, tenant: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError>;
+
+    /// Those of `want` that name no parent. It takes much less than loading the ids of parents.
+    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError>;
+
+    /// The scopes of at least the rows of `want` if `level` says so, and else their resources.
+    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError>;
 }
 
 #[cfg(test)]

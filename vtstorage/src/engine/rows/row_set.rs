@@ -82,6 +82,11 @@ impl RowSet {
             .is_some_and(|word| word >> (row % 64) & 1 == 1)
     }
 
+    /// Whether any of these rows is a member.
+    pub fn has_any(&self, rows: &Range<u32>) -> bool {
+        rows.clone().any(|row| self.contains(row))
+    }
+
     pub fn count(&self) -> u32 {
         self.words.iter().map(|w| w.count_ones()).sum()
     }

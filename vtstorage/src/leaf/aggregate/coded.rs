@@ -3,7 +3,7 @@
 use super::columns::{ColumnData, ShownTexts};
 use super::members::Members;
 use crate::engine::numbers::{Numbers, Offset, Offsets, with_offsets};
-use crate::engine::rows::{Loaded, LoadedRows, Texts, Values};
+use crate::engine::rows::{Loaded, LoadedRows, RowSet, Texts, Values};
 use common::query::scalar::{Bucket, BucketSize};
 use common::query::{GroupKey, KeyList, KeyValue, is_always_shown};
 use hashbrown::HashMap;
@@ -54,6 +54,21 @@ impl Coded {
         let mut values = KeyList::default();
         values.push_with(|bytes| KeyValue::Nothing.write(bytes));
         let codes = vec![0; rows];
+        Self { codes, values }
+    }
+
+    /// Whether each member is among some of them.
+    pub(super) fn of_set(some: &RowSet, members: &Members<'_>) -> Self {
+        let mut values = KeyList::default();
+        for value in [KeyValue::Nothing, KeyValue::Bool(false), KeyValue::Bool(true)] {
+            values.push_with(|bytes| value.write(bytes));
+        }
+        let mut codes = vec![1; members.len];
+        for place in some.iter().filter_map(|row| members.place(row)) {
+            if let Some(code) = codes.get_mut(place) {
+                *code = 2;
+            }
+        }
         Self { codes, values }
     }
 

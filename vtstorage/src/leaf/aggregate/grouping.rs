@@ -2,9 +2,10 @@
 
 use super::coded::Coded;
 use super::columns::Columns;
+use super::members::Members;
 use super::prepared::Aggregation;
 use crate::engine::error::StorageError;
-use crate::engine::rows::RowSource;
+use crate::engine::rows::{RowSet, RowSource};
 use common::query::KeyList;
 use hashbrown::HashMap;
 
@@ -53,15 +54,6 @@ impl Grouping {
         columns: &mut Columns<'_>,
         source: &mut dyn RowSource,
     ) -> Result<Self, StorageError> {
-        if what.keys.is_empty() {
-            let mut keys = KeyList::default();
-            keys.push(&[]);
-            return Ok(Self {
-                by_place: None,
-                counts: vec![columns.members.len as u64],
-                keys,
-            });
-        }
         let mut coded = Vec::with_capacity(what.keys.len());
         for (key, column) in &what.keys {
             columns.load(source, *column)?;
@@ -69,17 +61,31 @@ impl Grouping {
                 coded.push(Coded::of_key(key, data, columns.members));
             }
         }
+        Ok(Self::of_keys(coded, columns.members.len))
+    }
+
+    /// So many rows by the parts of their keys.
+    pub(super) fn of_keys(mut coded: Vec<Coded>, rows: usize) -> Self {
+        if coded.is_empty() {
+            let mut keys = KeyList::default();
+            keys.push(&[]);
+            return Self {
+                by_place: None,
+                counts: vec![rows as u64],
+                keys,
+            };
+        }
         if coded.len() == 1
             && let Some(only) = coded.pop()
         {
-            return Ok(Self::of_one_key(only));
+            return Self::of_one_key(only);
         }
-        let combined = Combined::new(&coded, columns.members.len);
-        Ok(Self {
+        let combined = Combined::new(&coded, rows);
+        Self {
             keys: combined.keys(&coded),
             by_place: Some(combined.by_place),
             counts: combined.counts,
-        })
+        }
     }
 
     /// The codes are the groups.
@@ -105,6 +111,25 @@ impl Grouping {
         (groups, counts)
     }
 
+    /// How many rows of each group are among `some` members. Each bucket of a histogram asks that, and most have nearly all rows: then
+    /// the others are counted.
+    pub(super) fn counts_within(&self, members: &Members<'_>, some: &RowSet) -> Vec<u64> {
+        let Some(by_place) = &self.by_place else {
+            return vec![some.count().into()];
+        };
+        let count_rows = |rows: &RowSet| {
+            let groups = rows.iter().filter_map(|row| by_place.get(members.place(row)?));
+            count(groups, self.len())
+        };
+        if some.count() as usize <= members.len / 2 {
+            return count_rows(some);
+        }
+        let mut others = members.rows.clone();
+        others.subtract(some);
+        let counts = self.counts.iter().zip(count_rows(&others));
+        counts.map(|(all, others)| all - others).collect()
+    }
+
     /// The number of groups.
     pub(super) fn len(&self) -> usize {
         self.keys.len()
@@ -112,13 +137,13 @@ impl Grouping {
 }
 
 /// Rows by group.
-pub(super) fn count(groups: &[u32], len: usize) -> Vec<u64> {
+pub(super) fn count<'g>(groups: impl IntoIterator<Item = &'g u32>, len: usize) -> Vec<u64> {
     let mut counts = vec![0; len];
-    for group in groups {
+    groups.into_iter().for_each(|group| {
         if let Some(count) = counts.get_mut(*group as usize) {
             *count += 1;
         }
-    }
+    });
     counts
 }
 

@@ -2,6 +2,7 @@
 //! the rows between.
 
 use crate::engine::rows::{LoadedRows, RankedRows, RowSet};
+use std::ops::Range;
 use std::slice;
 
 /// Rows by place, which counts from 0.
@@ -26,10 +27,27 @@ impl<'q> Members<'q> {
 
     /// The place of a row, if it counts.
     #[inline]
-    fn place(&self, row: u32) -> Option<usize> {
+    pub(super) fn place(&self, row: u32) -> Option<usize> {
+        if self.before.is_empty() {
+            return Some(row as usize);
+        }
         let word = row / 64;
         let before = *self.before.get(word as usize)?;
         self.rows.rank_in_word(row).map(|rank| (before + rank) as usize)
+    }
+
+    /// The places of those of some rows that count.
+    pub(super) fn places(&self, rows: &Range<u32>) -> Range<usize> {
+        self.count_before(rows.start)..self.count_before(rows.end)
+    }
+
+    fn count_before(&self, row: u32) -> usize {
+        let word = row as usize / 64;
+        match self.before.get(word).zip(self.rows.words().get(word)) {
+            Some((before, bits)) => (before + (bits & !(u64::MAX << (row % 64))).count_ones()) as usize,
+            None if self.before.is_empty() => row as usize,
+            None => self.len,
+        }
     }
 
     /// Calls `visit` with each value of a row that counts, and the row's place.
@@ -137,16 +155,11 @@ impl<'q> Members<'q> {
         if let (LoadedRows::Set(rows), false) = (rows, self.before.is_empty()) {
             return self.each_of_set(rows, visit);
         }
-        for (i, row) in rows.row_numbers(count).enumerate() {
-            let place = if self.before.is_empty() {
-                Some(row as usize)
-            } else {
-                self.place(row)
-            };
-            if let Some(place) = place {
+        rows.row_numbers(count).enumerate().for_each(|(i, row)| {
+            if let Some(place) = self.place(row) {
                 visit(place, i);
             }
-        }
+        });
     }
 }
 

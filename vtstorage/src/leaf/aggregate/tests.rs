@@ -13,6 +13,7 @@ use common::query::{
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
+use common::value::Attribute;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -161,10 +162,8 @@ proptest! {
         KeyValue::Text("shop").write(&mut shop);
         for (selection, time, filter, range) in queries {
             let query = DifferencesQuery { selection, time };
-            let shop = vec![FieldValues {
-                column: Column::service(),
-                values: vec![shop.clone()],
-            }];
+            let columns = [Column::service(), Column::span("k"), Column::event("k"), Column::link("code")];
+            let shop = columns.map(|column| FieldValues { column, values: vec![shop.clone()] }).into();
             for shape in [Shape::DifferencesOf(query.clone(), shop), Shape::Differences(query)] {
                 check(&plan(shape, filter.clone(), range), &spans, spread)?;
             }
@@ -240,7 +239,10 @@ fn fields_with_too_many_values_are_named() {
             trace_id: common::ids::TraceId(u128::from(number + 1).to_be_bytes()),
             start: UnixNanos(NOON),
             name: "GET".into(),
-            attributes: vec![common::value::Attribute::new("request", i64::from(number))],
+            attributes: std::iter::once(Attribute::new("request", i64::from(number)))
+                // Long values are too many sooner.
+                .chain((number < 2_000).then(|| Attribute::new("stack", format!("{number:10000}").as_str())))
+                .collect(),
             ..Span::default()
         })
         .collect();
@@ -258,6 +260,7 @@ fn fields_with_too_many_values_are_named() {
         (CountedOf::All, 40_000),
         (name, 40_000),
         (CountedOf::TooMany(Column::span("request")), 0),
+        (CountedOf::TooMany(Column::span("stack")), 0),
     ];
     assert_eq!(found.len(), expected.len(), "{found:?}");
     assert!(expected.iter().all(|counted| found.contains(counted)), "{found:?}");

@@ -42,6 +42,9 @@ pub(super) fn update(
     match (&grouping.by_place, condition) {
         (None, None) => with!(One, &grouping.counts),
         (Some(by_place), None) => with!(ByPlace(by_place), &grouping.counts),
+        (_, Some(condition)) if function.kind == FunctionKind::Count && function.columns.is_empty() => {
+            with!(One, &grouping.counts_within(columns.members, condition))
+        }
         (_, Some(condition)) => {
             let holds: Vec<bool> = columns.members.rows.iter().map(|row| condition.contains(row)).collect();
             let (by_place, counts) = grouping.only(&holds);

@@ -1,10 +1,12 @@
 //! A filter over the rows of one source: each test is asked only about the rows that are left.
 
 use super::test::Test;
+use super::value::ValueTest;
 use super::{ColumnReuse, Node, select};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use common::ids::{TenantId, TraceId};
+use common::query::{Column, SpanField};
 
 /// One evaluation over one source.
 pub(super) struct Eval<'a, 'c> {
@@ -55,6 +57,10 @@ impl Eval<'_, '_> {
         }
         if let Some(traces) = test.traces.as_ref().filter(|traces| !traces.is_large()) {
             return self.of_traces(traces.list(), candidates);
+        }
+        if let (Column::Field(SpanField::ParentSpanId), ValueTest::Exists) = (&test.column, &test.value) {
+            candidates.subtract(&self.source.without_parent(&candidates)?);
+            return Ok(candidates);
         }
         let loaded = self.source.load(&test.column, &candidates)?;
         let loaded_for = self.kept.wants(&test.column).then(|| candidates.clone());

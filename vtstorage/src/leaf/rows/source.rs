@@ -11,7 +11,7 @@ use common::span::Span;
 use std::ops::Range;
 use std::sync::Arc;
 
-pub(super) enum Source {
+pub(in crate::leaf) enum Source {
     Head(HeadBatch),
     Block(Arc<StoredBlock>),
 }
@@ -39,7 +39,7 @@ impl Source {
         }
     }
 
-    pub(super) fn read<T: Default>(
+    pub(in crate::leaf) fn read<T: Default>(
         &self,
         query: &Query,
         read: impl FnOnce(&mut Reader<'_, '_>) -> Result<T, StorageError>,
@@ -63,6 +63,14 @@ impl Reader<'_, '_> {
         match self {
             Self::Head(_, rows) => rows,
             Self::Block(rows) => *rows,
+        }
+    }
+
+    /// Notes that columns of it were read.
+    pub(in crate::leaf) fn count(&mut self, query: &Query) {
+        query.count_rows(self.source());
+        if let Self::Block(_) = self {
+            query.count_block();
         }
     }
 

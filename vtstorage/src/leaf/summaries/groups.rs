@@ -1,8 +1,11 @@
-//! Groups of the spans that conditions on whole traces leave over. All traces that come into question are judged.
+//! Groups of the spans that conditions on whole traces leave over. All traces that come into question are judged, unless
+//! only their roots are asked for: that is done column by column.
 
 use super::kinship::Kinship;
+use super::required::{RequiredSpan, traces_within};
 use super::{PreparedProgram, pieces};
 use crate::engine::error::StorageError;
+use crate::leaf::aggregate::rooted::{self, Rooted};
 use crate::leaf::query::Query;
 use crate::leaf::search;
 use common::contract::QueryError;
@@ -24,6 +27,8 @@ pub(in crate::leaf) struct SpanGroups {
     query: SpanGroupsQuery,
     grouping: Arc<SpanGrouping>,
     prepared: Arc<PreparedProgram>,
+    required: Option<RequiredSpan>,
+    rooted: Option<Arc<Rooted>>,
 }
 
 impl SpanGroups {
@@ -33,6 +38,8 @@ impl SpanGroups {
         Ok(Self {
             prepared: PreparedProgram::new(grouping.program().clone(), Kinship::new(&plan.filter, &query.stages)?)?,
             grouping: grouping.into(),
+            required: RequiredSpan::new(&plan.filter, &query.stages)?,
+            rooted: Rooted::new(&plan.filter, query)?.map(Arc::new),
             query: query.clone(),
         })
     }
@@ -40,10 +47,14 @@ impl SpanGroups {
     /// The groups, and how much memory is reserved for them.
     pub(in crate::leaf) fn group(&self, query: &Arc<Query>) -> Result<(Groups, usize), StorageError> {
         let context = &query.context;
-        let (mut traces, candidates) = search::all_traces(query)?;
+        let (traces, candidates) = self.candidates(query)?;
+        let (mut traces, (mut all, mut reserved)) = match &self.rooted {
+            Some(rooted) => rooted::group(query, rooted, &traces)?,
+            None => (traces, (self.query.empty_groups(), 0)),
+        };
         // Those that lie together are read together.
         traces.sort_by_cached_key(|trace| (trace.hash(), *trace));
-        let (mut all, mut reserved) = (self.query.empty_groups(), 0);
+        traces.dedup();
         for traces in traces.chunks(TRACES_PER_TURN) {
             let found = self.judge(query, traces)?;
             let held: usize = found.iter().map(|(_, bytes)| *bytes).sum();
@@ -59,6 +70,15 @@ impl SpanGroups {
         }
         context.release(candidates);
         Ok((all, reserved))
+    }
+
+    /// The traces that come into question, some more than once, and how much memory is reserved for them.
+    fn candidates(&self, query: &Arc<Query>) -> Result<(Vec<TraceId>, usize), StorageError> {
+        let required = match &self.required {
+            Some(span) => span.traces(query, traces_within(query) / 2)?,
+            None => None,
+        };
+        search::all_traces(query, required.as_ref().map(|required| required.traces.clone()))
     }
 
     /// What each thread has found, and how much memory is reserved for it.

@@ -57,7 +57,7 @@ impl Kinship {
             parents,
         };
         let left = family.after(&self.0, all)?;
-        let mut hopeless: Vec<bool> = traces.iter().map(|trace| !has_any(&left, trace)).collect();
+        let mut hopeless: Vec<bool> = traces.iter().map(|trace| !left.has_any(trace)).collect();
         // Where spans share an id, only the whole order of the trace tells which of them is the parent.
         let ids = family.ids()?;
         let mut of_trace: Vec<SpanId> = Vec::new();
@@ -149,7 +149,7 @@ impl Family<'_, '_> {
                 let mut both = RowSet::empty(among.rows());
                 let traces = self.traces.iter();
                 traces
-                    .filter(|trace| has_any(&left, trace) && has_any(&right, trace))
+                    .filter(|trace| left.has_any(trace) && right.has_any(trace))
                     .for_each(|trace| both.insert_range((*trace).clone()));
                 let mut all = left;
                 all.union(&right);
@@ -231,10 +231,6 @@ impl Family<'_, '_> {
         }
         Ok(ids)
     }
-}
-
-fn has_any(set: &RowSet, rows: &Range<u32>) -> bool {
-    rows.clone().any(|row| set.contains(row))
 }
 
 /// The parent of each row of a block, or [`NONE`].

@@ -4,29 +4,31 @@
 //! on single spans that statistics rule blocks out by, the best of them first; then they are judged, until no other one can be
 //! among those that are wanted; and of these the summaries are made. `places` finds the blocks of many traces, `kinship` rules out
 //! most of them where spans have to be related; `pieces` cuts traces into pieces that fit into memory, and `load` reads of their
-//! spans what the conditions ask for.
+//! spans what the conditions ask for. Where few traces have the root that is asked for, `required` finds these.
 
 mod groups;
 mod kinship;
 mod load;
 mod pieces;
 mod places;
+mod required;
 #[cfg(test)]
 mod tests;
 
 pub(super) use groups::SpanGroups;
 
 use self::kinship::Kinship;
+use self::required::{RequiredSpan, RequiredTraces};
 use super::filter::RowFilter;
 use super::query::Query;
-use super::search;
+use super::search::{self, Among, Wanted};
 use super::stream::Parts;
 use super::top::Top;
 use crate::engine::error::StorageError;
 use common::contract::QueryError;
 use common::ids::TraceId;
 use common::query::traces::{SummariesQuery, TraceProgram, TraceSummary};
-use common::query::{Answer, Filter, Plan};
+use common::query::{Answer, Filter, Order, Plan};
 use std::sync::Arc;
 
 /// Traces that are judged before it is looked whether more are needed; then ever more, as the blocks that they lie in are asked anew.
@@ -39,13 +41,36 @@ const SENT_AT_ONCE: usize = 1_024;
 const FIRST_CANDIDATES: usize = 256;
 const MORE_CANDIDATES: usize = 16;
 
+/// So many traces are found by their roots while one candidate is judged.
+const ROOTS_PER_CANDIDATE: usize = 64;
+
 /// A question for summaries made ready.
 pub(super) struct Summaries {
     query: SummariesQuery,
     judging: Arc<PreparedProgram>,
     summarizing: Arc<PreparedProgram>,
+    required: Option<RequiredSpan>,
     /// All candidates are found
     is_exact: bool,
+}
+
+/// The candidates that are looked for next.
+struct Candidates {
+    wanted: Wanted,
+    /// So many of the first ones were judged before
+    judged: usize,
+}
+
+impl Candidates {
+    fn new(limit: usize, order: Order, among: Option<Among>) -> Self {
+        let wanted = Wanted { limit, order, among };
+        Self { wanted, judged: 0 }
+    }
+}
+
+/// Whether a candidate cannot get among the best. A trace ranks no higher than as a candidate: fewer of its spans may be left.
+fn is_below(rank: u64, top: &Top) -> bool {
+    top.threshold().is_some_and(|least| rank < least)
 }
 
 /// A program, and its filters as blocks are asked them.
@@ -80,6 +105,7 @@ impl Summaries {
         Ok(Self {
             judging: PreparedProgram::new(TraceProgram::new(filter, query)?, Kinship::new(filter, &query.stages)?)?,
             summarizing: PreparedProgram::new(TraceProgram::summarizing(filter, query)?, None)?,
+            required: RequiredSpan::new(filter, &query.stages)?,
             is_exact: query.stages.is_empty() && !filter.needs_trace(),
             query: query.clone(),
         })
@@ -113,40 +139,57 @@ impl Summaries {
             return Ok(ids(search::search(query, limit, order)?));
         }
         let mut top = Top::new(limit);
-        let (mut judged, mut wanted) = (0, limit.saturating_mul(2).max(FIRST_CANDIDATES));
-        loop {
-            // What was found before comes first again.
-            let candidates = search::search(query, wanted, order)?;
-            let bytes = candidates.len() * search::BYTES_PER_TRACE;
-            query.context.reserve(bytes, "looking for traces")?;
-            let is_over = self.judge_best(query, candidates.get(judged..).unwrap_or_default(), &mut top);
-            query.context.release(bytes);
-            if is_over? || candidates.len() < wanted {
-                return Ok(ids(top.into_best()));
+        let mut candidates = Candidates::new(limit.saturating_mul(2).max(FIRST_CANDIDATES), order, None);
+        let mut required = None;
+        while !self.judge_more(query, &mut candidates, &mut top)? {
+            // Few traces are found: then it may be few that have such a root at all.
+            if let (Some(span), None) = (&self.required, &required) {
+                required = span.traces(query, candidates.judged.saturating_mul(ROOTS_PER_CANDIDATE))?;
+                let Some(RequiredTraces { traces, .. }) = &required else {
+                    continue;
+                };
+                if traces.len() <= limit.saturating_mul(2) {
+                    top.add(self.judge(query, traces.iter().copied().collect())?);
+                    break;
+                }
+                candidates = Candidates::new(limit.saturating_mul(2), order, Some(traces.clone()));
             }
-            judged = candidates.len();
-            wanted = wanted.saturating_mul(MORE_CANDIDATES);
         }
+        Ok(ids(top.into_best()))
+    }
+
+    /// Looks for more candidates and judges them; true if no other trace can be among those that are wanted.
+    fn judge_more(&self, query: &Arc<Query>, candidates: &mut Candidates, top: &mut Top) -> Result<bool, StorageError> {
+        // What was found before comes first again.
+        let found = search::search_for(query, &candidates.wanted)?;
+        let bytes = found.len() * search::BYTES_PER_TRACE;
+        query.context.reserve(bytes, "looking for traces")?;
+        let is_over = self.judge_best(query, found.get(candidates.judged..).unwrap_or_default(), top);
+        query.context.release(bytes);
+        let are_all = found.len() < candidates.wanted.limit;
+        // Those that were not found yet rank no higher than the last one.
+        let are_enough = found.last().is_some_and(|(rank, _)| is_below(*rank, top));
+        candidates.judged = found.len();
+        candidates.wanted.limit = candidates.wanted.limit.saturating_mul(MORE_CANDIDATES);
+        Ok(is_over? || are_all || are_enough)
     }
 
     /// Judges candidates, the best first, until no other trace can be among those that are wanted: then it is true.
     fn judge_best(&self, query: &Arc<Query>, mut left: &[(u64, TraceId)], top: &mut Top) -> Result<bool, StorageError> {
         let mut count = JUDGED_FIRST;
         while let Some((best, _)) = left.first() {
-            // A trace ranks no higher than as a candidate: fewer of its spans may be left.
-            if top.threshold().is_some_and(|least| *best < least) {
+            if is_below(*best, top) {
                 return Ok(true);
             }
             let (some, rest) = left.split_at(count.min(left.len()));
-            top.add(self.judge(query, some)?);
+            top.add(self.judge(query, some.iter().map(|(_, id)| *id).collect())?);
             (left, count) = (rest, 4 * count);
         }
         Ok(false)
     }
 
     /// Those of the candidates that are found, with their ranks.
-    fn judge(&self, query: &Arc<Query>, some: &[(u64, TraceId)]) -> Result<Vec<(TraceId, u64)>, StorageError> {
-        let traces: Vec<TraceId> = some.iter().map(|(_, id)| *id).collect();
+    fn judge(&self, query: &Arc<Query>, traces: Vec<TraceId>) -> Result<Vec<(TraceId, u64)>, StorageError> {
         let range = query.plan.range;
         pieces::each_trace(query, &self.judging, &traces, move |program, id, spans| {
             Ok(program.judge(spans, range).map(|rank| (id, rank)))

@@ -48,9 +48,7 @@ impl Places {
         kinship: Option<&Arc<Kinship>>,
         is_in_heads: impl Fn(TraceId) -> bool,
     ) -> Result<Option<Self>, StorageError> {
-        let tenant = query.tenant();
-        let has_tenant = |block: &&Arc<StoredBlock>| block.summary.tenants.binary_search(&tenant).is_ok();
-        let blocks: Vec<Arc<StoredBlock>> = query.view.blocks().filter(has_tenant).cloned().collect();
+        let blocks = query.all_blocks();
         if traces.len() < blocks.len() * query.index.traces_per_block() {
             return Ok(None);
         }

@@ -1,5 +1,7 @@
 //! Summaries of random traces, wherever their spans lie, against the reference.
 
+mod roots;
+
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::{filter, single_column, spans};
 use crate::leaf::tests::{SPREAD, Spread, answer, comparable, distinct, plan, ranges, some_spans, spreads, view};

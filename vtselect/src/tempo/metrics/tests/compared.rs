@@ -1,7 +1,9 @@
-//! `compare()` where whole traces tell which spans are compared.
+//! `compare()`: what it looks at, also where whole traces tell which spans are compared.
 
 use super::{SECOND, START, answer, bytes, router, series, shop, span};
-use common::span::{Span, StatusCode};
+use common::ids::{SpanId, TraceId};
+use common::span::{Event, Link, Resource, Span, StatusCode};
+use common::value::Attribute;
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -57,4 +59,64 @@ async fn spans_without_a_status_or_kind_are_compared_by_that() {
     assert_eq!(of("__meta_type=baseline_total,status=nil"), Some(2.0), "{found:?}");
     assert_eq!(of("__meta_type=selection,kind=unspecified"), Some(1.0), "{found:?}");
     assert_eq!(of("__meta_type=selection,status=unset"), None, "{found:?}");
+}
+
+#[tokio::test]
+async fn events_links_and_roots_are_compared() {
+    let exception = |kind: &str| Event {
+        name: "exception".into(),
+        attributes: vec![Attribute::new("exception.type", kind)],
+        ..Event::default()
+    };
+    let root = |number, name: &str| Span {
+        name: name.into(),
+        resource: Resource {
+            attributes: vec![Attribute::new("service.name", "shop")],
+            ..Resource::default()
+        }
+        .into(),
+        ..span(number, 5, 1)
+    };
+    let child = |trace: u8, number: u8| Span {
+        trace_id: TraceId([trace; 16]),
+        parent_span_id: Some(SpanId([trace; 8])),
+        ..span(number, 25, 1)
+    };
+    let failed = Span {
+        status_code: StatusCode::ERROR,
+        events: vec![exception("Timeout"), exception("Retry")],
+        ..child(1, 11)
+    };
+    let linked = Span {
+        links: vec![Link {
+            attributes: vec![Attribute::new("reason", "batch")],
+            ..Link::default()
+        }],
+        ..child(2, 12)
+    };
+    let router = router(&[root(1, "pay"), failed, root(2, "browse"), linked, child(3, 13)]).await;
+    // By columns, and by whole traces.
+    for spans in ["{ }", "{ } | count() > 0"] {
+        let found = series(&answer(&router, &format!("{spans} | compare({{ status = error }})"), &[]).await);
+        for (labels, expected) in [
+            ("selection,event.exception.type=Timeout", &[(3, 1.0)][..]),
+            ("selection,event.exception.type=Retry", &[]),
+            ("selection_total,event.exception.type=nil", &[(3, 1.0)]),
+            ("selection,event:name=exception", &[(3, 1.0)]),
+            ("baseline,link.reason=batch", &[(3, 1.0)]),
+            ("selection,rootName=pay", &[(3, 1.0)]),
+            ("baseline,rootName=pay", &[(1, 1.0)]),
+            ("baseline,rootName=browse", &[(1, 1.0), (3, 1.0)]),
+            ("baseline,rootServiceName=shop", &[(1, 2.0), (3, 1.0)]),
+            // The third trace has no root.
+            ("baseline_total,rootName=nil", &[(1, 2.0), (3, 1.0)]),
+        ] {
+            let numbers = found.get(&format!("__meta_type={labels}")).into_iter().flatten();
+            let numbers: Vec<(i64, f64)> = numbers
+                .map(|(at, spans)| (*at, *spans))
+                .filter(|(_, spans)| *spans > 0.0)
+                .collect();
+            assert_eq!(numbers, expected, "{spans}: {labels}");
+        }
+    }
 }

@@ -57,6 +57,8 @@ pub(in crate::engine::block) enum PageKey {
     Layout(u16),
     /// The rows of a table that have a column; the table by the stream of its shapes
     RowsHaving { shapes: u16, column: u16 },
+    /// The rows that have 0 in a stream
+    Zeros(u16),
     /// Where the rows of each slot lie, of the tenant that begins at a row
     Slots { first_row: u32 },
     /// The spans of such a tenant by slot and minute

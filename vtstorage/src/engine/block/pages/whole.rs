@@ -112,6 +112,24 @@ impl Pages<'_> {
         Ok(rows)
     }
 
+    /// The rows that have 0 in a stream with a number for each.
+    pub(in crate::engine::block) fn rows_with_zero(
+        &mut self,
+        stream: &IntStream,
+    ) -> Result<Arc<RankedRows>, StorageError> {
+        let key = PageKey::Zeros(stream.segments.stream);
+        if let Some(Cached::Rows(rows)) = self.cached(key) {
+            return Ok(rows);
+        }
+        let rows = Arc::new(RankedRows::new(chosen(
+            &self.whole_numbers(stream)?,
+            &[true],
+            stream.count,
+        )));
+        self.share(key, Cached::Rows(rows.clone()));
+        Ok(rows)
+    }
+
     fn decode_shapes(&mut self, table: &TableMeta) -> Result<Numbers, StorageError> {
         match table.shapes.encoding {
             IntEncoding::Const(shape) => Ok(Numbers::repeated(shape, table.rows as usize)),

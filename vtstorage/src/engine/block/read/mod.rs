@@ -20,7 +20,7 @@ pub(super) mod values;
 
 pub use parents::Parents;
 
-use crate::engine::batch::SpanBatch;
+use crate::engine::batch::{SpanBatch, read_attributes};
 use crate::engine::block::header::{BlockHeader, may_have_key};
 use crate::engine::block::pages::Pages;
 use crate::engine::block::pages::wanted::{WantedRows, wanted_pages, wants_many};
@@ -29,7 +29,7 @@ use crate::engine::block::{Block, Caching};
 use crate::engine::codec::IntStream;
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource};
+use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, TraceRuns};
 use common::cluster::SlotSet;
 use common::ids::{TenantId, TraceId};
 use common::query::{AttrLevel, Column};
@@ -41,6 +41,9 @@ const ALL_ROWS: LoadedRows = LoadedRows::Dense { start: 0 };
 
 /// Up to so many rows are read one by one, and not with all others of their pages.
 const FEW_ROWS: usize = 64;
+
+/// So many trace ids are read one after the other while a single one is looked up.
+const IDS_PER_LOOK_UP: u32 = 16;
 
 /// The rows of a block during one request.
 pub struct BlockRows<'b> {
@@ -185,5 +188,37 @@ impl RowSource for BlockRows<'_> {
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError> {
         let rows = nested::find_trace(self.block, &mut self.pages, tenant, trace)?;
         Ok(rows.map(Iterator::collect).unwrap_or_default())
+    }
+
+    fn traces_of(&mut self, tenant: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError> {
+        if want.count() < self.header().traces / IDS_PER_LOOK_UP {
+            let (rows, ids) = nested::trace_ids_of(self.block, &mut self.pages, want)?;
+            return Ok(ids.into_iter().zip(rows).map(|(id, row)| (id, row..row + 1)).collect());
+        }
+        let mut traces = self.traces(tenant)?;
+        traces.retain(|(_, rows)| want.has_any(rows));
+        Ok(traces)
+    }
+
+    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError> {
+        let mut roots = self.roots()?;
+        roots.intersect(want);
+        Ok(roots)
+    }
+
+    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError> {
+        let columns = &self.header().columns;
+        let (numbers, origins) = match level {
+            AttrLevel::Scope => (&columns.span.scope, &columns.scopes),
+            _ => (&columns.span.resource, &columns.resources),
+        };
+        let (rows, numbers) = self.dense(numbers, want)?;
+        let origins = self.pages.whole_texts(origins)?;
+        let attributes = origins.iter().map(|origin| read_attributes(level, origin));
+        Ok(Origins {
+            rows,
+            numbers,
+            attributes: attributes.collect::<Result<_, _>>()?,
+        })
     }
 }

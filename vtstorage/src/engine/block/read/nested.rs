@@ -221,10 +221,10 @@ pub(super) fn owners(pages: &mut Pages<'_>, spans: &TableMeta, ends: &Field) -> 
     let Some(ColumnData::Numbers(stream)) = spans.columns.get(column).map(|c| &c.data) else {
         return Ok(Vec::new());
     };
-    let ends = pages.all_ints(stream)?;
-    let rows = rows_having(pages, spans, column as u16, 0..spans.rows)?;
-    let mut out = Vec::with_capacity(ends.last().map_or(0, |end| *end as usize));
-    for (row, end) in rows.into_iter().zip(ends) {
+    let ends = pages.whole_numbers(stream)?;
+    let rows = pages.rows_having(spans, column as u16)?;
+    let mut out = Vec::with_capacity(ends.len());
+    for (row, end) in rows.rows().iter().zip(ends.iter()) {
         let first = out.len() as u32;
         out.extend((first..end as u32).map(|i| (row, i - first)));
     }

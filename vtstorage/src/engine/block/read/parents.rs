@@ -5,7 +5,7 @@ use super::{BlockRows, nested};
 use crate::engine::block::header::Field;
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
-use crate::engine::rows::RankedRows;
+use crate::engine::rows::{RankedRows, RowSet};
 use common::ids::{TenantId, TraceId};
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,6 +30,16 @@ impl BlockRows<'_> {
             traces: self.pages().whole_numbers(&columns.trace.rows_end)?,
             places: self.pages().whole_numbers(&columns.span.parent)?,
         })
+    }
+
+    /// The rows that name no parent.
+    pub(super) fn roots(&mut self) -> Result<RowSet, StorageError> {
+        let places = &self.header().columns.span.parent;
+        let mut roots = self.pages().rows_with_zero(places)?.rows().clone();
+        if let Some(outer) = self.with_outer_parents()? {
+            roots.subtract(outer.rows());
+        }
+        Ok(roots)
     }
 
     /// The rows that name a parent that is not in the block; `None` where no row does.

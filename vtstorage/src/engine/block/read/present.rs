@@ -2,12 +2,9 @@
 
 use super::attributes::may_have_maps;
 use super::{BlockRows, nested, values};
-use crate::engine::batch::{read_resource, read_scope};
 use crate::engine::block::header::{Field, TableMeta};
-use crate::engine::codec::{IntStream, TextStream};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{Loaded, RowSet, RowSource, Values};
-use common::otlp::wire::WireError;
 use common::query::{
     AttrLevel, Column, EVENT_FIELDS, EventField, LINK_FIELDS, LinkField, SPAN_FIELDS, SpanField, has_text, inner_keys,
     present_keys,
@@ -30,7 +27,8 @@ impl BlockRows<'_> {
         visit: &mut Visit<'_>,
     ) -> Result<(), StorageError> {
         self.count_fields(wanted, check, visit)?;
-        self.count_all_origins(wanted, visit)?;
+        self.count_origins(AttrLevel::Resource, wanted, visit)?;
+        self.count_origins(AttrLevel::Scope, wanted, visit)?;
         let columns = &self.header().columns;
         for key in self.keys(&columns.spans, wanted)? {
             check()?;
@@ -45,15 +43,20 @@ impl BlockRows<'_> {
         self.count_links(wanted, check, visit)
     }
 
-    /// The attributes of spans, resources and scopes that `wanted` rows may have.
+    /// The attributes of spans, events and links that `wanted` rows may have.
     pub fn attributes(&mut self, wanted: &RowSet) -> Result<BTreeSet<Column>, StorageError> {
-        let mut found = BTreeSet::new();
-        self.count_all_origins(wanted, &mut |column, _| {
-            found.insert(column);
-        })?;
-        let spans = &self.header().columns.spans;
-        found.extend(self.keys(spans, wanted)?.into_iter().map(Column::span));
-        Ok(found)
+        let columns = &self.header().columns;
+        let all = |table: &TableMeta| RowSet::of_range(table.rows, 0..table.rows);
+        let of_spans = self.keys(&columns.spans, wanted)?.into_iter().map(Column::span);
+        let of_events = self
+            .keys(&columns.events, &all(&columns.events))?
+            .into_iter()
+            .map(Column::event);
+        let of_links = self
+            .keys(&columns.links, &all(&columns.links))?
+            .into_iter()
+            .map(Column::link);
+        Ok(of_spans.chain(of_events).chain(of_links).collect())
     }
 
     fn count_fields(
@@ -76,45 +79,21 @@ impl BlockRows<'_> {
         Ok(())
     }
 
-    fn count_all_origins(&mut self, wanted: &RowSet, visit: &mut Visit<'_>) -> Result<(), StorageError> {
-        let columns = &self.header().columns;
-        let (resources, scopes) = (&columns.span.resource, &columns.span.scope);
-        let of_resource = |origin: &[u8]| read_resource(origin).map(|r| r.attributes);
-        self.count_origins(
-            AttrLevel::Resource,
-            resources,
-            &columns.resources,
-            of_resource,
-            wanted,
-            visit,
-        )?;
-        let of_scope = |origin: &[u8]| read_scope(origin).map(|s| s.attributes);
-        self.count_origins(AttrLevel::Scope, scopes, &columns.scopes, of_scope, wanted, visit)
-    }
-
     /// Resources or scopes: each is looked at once.
-    fn count_origins(
-        &mut self,
-        level: AttrLevel,
-        codes: &IntStream,
-        origins: &TextStream,
-        attributes: impl Fn(&[u8]) -> Result<Vec<Attribute>, WireError>,
-        wanted: &RowSet,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), StorageError> {
-        let (at, codes) = self.dense(codes, wanted)?;
-        let mut rows: BTreeMap<u64, u64> = BTreeMap::new();
-        for (row, code) in at.row_numbers(codes.len()).zip(codes.iter()) {
-            if wanted.contains(row) {
-                *rows.entry(code).or_default() += 1;
+    fn count_origins(&mut self, level: AttrLevel, wanted: &RowSet, visit: &mut Visit<'_>) -> Result<(), StorageError> {
+        let origins = self.origins(level, wanted)?;
+        let mut counts = vec![0; origins.attributes.len()];
+        for (row, number) in origins
+            .rows
+            .row_numbers(origins.numbers.len())
+            .zip(origins.numbers.iter())
+        {
+            if let Some(count) = counts.get_mut(number as usize) {
+                *count += u64::from(wanted.contains(row));
             }
         }
-        let as_map = |origin: &[u8]| attributes(origin).map(|attributes| Some(AttrValue::Map(attributes)));
-        let origins = values::of_origins(self.pages(), origins, as_map)?;
-        for (code, count) in rows {
-            if let Some(Some(AttrValue::Map(attributes))) = origins.get(code as usize) {
-                present_keys(attributes, &mut |key| visit(Column::Attr { level, key }, count));
-            }
+        for (attributes, count) in origins.attributes.iter().zip(counts).filter(|(_, count)| *count > 0) {
+            present_keys(attributes, &mut |key| visit(Column::Attr { level, key }, count));
         }
         Ok(())
     }

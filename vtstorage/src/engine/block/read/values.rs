@@ -302,11 +302,20 @@ fn keep_some<T>(rows: &LoadedRows, values: impl ExactSizeIterator<Item = Option<
 
 /// From values of events or links to values of their spans: those at `index`, or all.
 pub(super) fn for_owners(loaded: Loaded, owners: &[(u32, u32)], index: Option<u32>, want: &RowSet) -> Option<Loaded> {
-    let values = into_list(loaded.values);
-    let pairs = loaded.rows.row_numbers(values.len()).zip(values);
-    let pairs = pairs.filter_map(|(item, value)| {
+    let owner = |item: u32| {
         let (row, place) = *owners.get(item as usize)?;
-        (index.is_none_or(|index| index == place) && want.contains(row)).then_some((row, value))
-    });
-    from_pairs(pairs.collect())
+        (index.is_none_or(|index| index == place) && want.contains(row)).then_some(row)
+    };
+    let rows = loaded.rows.row_numbers(loaded.values.len()).map(owner);
+    let Values::Dict { dict, codes } = loaded.values else {
+        let pairs = rows.zip(into_list(loaded.values));
+        return from_pairs(pairs.filter_map(|(row, value)| Some((row?, value))).collect());
+    };
+    let pairs = rows.zip(codes.iter()).filter_map(|(row, code)| Some((row?, code)));
+    let (rows, codes): (Vec<u32>, Vec<u64>) = pairs.unzip();
+    let codes = codes.into();
+    (!rows.is_empty()).then_some(Loaded {
+        rows: LoadedRows::Sparse(rows),
+        values: Values::Dict { dict, codes },
+    })
 }

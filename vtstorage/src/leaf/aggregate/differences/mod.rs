@@ -1,0 +1,146 @@
+//! What sets a selection of spans apart from the rest. Each field is counted on its own, by the codes that groups are made of, so that
+//! no span is read whole: `tally` counts a field in one source, and `counts` keeps what all sources have.
+
+mod counts;
+mod tally;
+
+use self::counts::Counts;
+use self::tally::Tally;
+use super::coded::Coded;
+use super::columns::ColumnData;
+use super::grouping::Combined;
+use super::members::Members;
+use crate::engine::error::StorageError;
+use crate::engine::rows::{RowSet, RowSource};
+use crate::leaf::filter::RowFilter;
+use crate::leaf::query::Query;
+use crate::leaf::rows::Reader;
+use crate::leaf::sources;
+use common::contract::QueryError;
+use common::query::{AttrLevel, Column, DifferencesQuery, FieldValues, GroupKey, Groups};
+use common::schedule::give_way;
+use parking_lot::Mutex;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Levels whose attributes many spans share: spans are counted once for all of these.
+const SHARED: [AttrLevel; 2] = [AttrLevel::Resource, AttrLevel::Scope];
+
+/// A [`DifferencesQuery`] made ready.
+#[derive(Debug)]
+pub(in crate::leaf) struct Differing {
+    query: DifferencesQuery,
+    only: Option<Vec<FieldValues>>,
+    selection: RowFilter,
+    time: Option<GroupKey>,
+}
+
+impl Differing {
+    /// Fails on a filter that cannot be compiled.
+    pub(in crate::leaf) fn new(query: &DifferencesQuery, only: Option<&[FieldValues]>) -> Result<Self, QueryError> {
+        Ok(Self {
+            only: only.map(<[_]>::to_vec),
+            selection: RowFilter::compile(&query.selection)?,
+            time: query.time_key(),
+            query: query.clone(),
+        })
+    }
+}
+
+/// The counts of all fields, and how much memory was reserved for them.
+pub(in crate::leaf) fn count(query: &Arc<Query>, what: Arc<Differing>) -> Result<(Groups, usize), StorageError> {
+    let idle: Arc<Mutex<Vec<Counts>>> = Arc::default();
+    let (asked, done) = (what.clone(), idle.clone());
+    sources::for_each(query, sources::within(query)?, move |query, reader| {
+        let known = idle.lock().pop();
+        let mut counts = known.unwrap_or_else(|| Counts::new(&asked.query));
+        let added = asked.add(query, reader, &mut counts);
+        counts.account(&query.context)?;
+        // Also where the block is damaged: the query may go on without it.
+        idle.lock().push(counts);
+        added.map(ControlFlow::Continue)
+    })?;
+    let mut done = std::mem::take(&mut *done.lock()).into_iter();
+    let mut all = done.next().unwrap_or_else(|| Counts::new(&what.query));
+    done.try_for_each(|counts| all.merge(counts))?;
+    all.account(&query.context)?;
+    Ok(all.into_groups())
+}
+
+impl Differing {
+    /// Adds the matching rows of a source.
+    fn add(&self, query: &Query, reader: &mut Reader<'_, '_>, counts: &mut Counts) -> Result<(), StorageError> {
+        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
+            return Ok(());
+        };
+        reader.count(query);
+        if matching.is_empty() {
+            return Ok(());
+        }
+        let members = Members::new(&matching);
+        let ends = self.ends(query, reader.source(), &members)?;
+        counts.add_all(&ends);
+        for level in SHARED {
+            give_way()?;
+            let origins = reader.source().origins(level, &matching)?;
+            for (key, tally) in Tally::of_origins(&origins, &members, &ends) {
+                self.add_field(&Column::Attr { level, key }, tally, &ends, counts);
+            }
+        }
+        for column in self.own_fields(reader, &matching)? {
+            give_way()?;
+            if !counts.has_too_many(&column)
+                && let Some(loaded) = reader.source().load(&column, &matching)?
+            {
+                self.add_field(
+                    &column,
+                    Tally::of_column(&column, loaded, &members, &ends),
+                    &ends,
+                    counts,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn add_field(&self, column: &Column, tally: Tally, ends: &Coded, counts: &mut Counts) {
+        match FieldValues::told_apart(self.only.as_deref(), column) {
+            None => {}
+            Some(None) => counts.add_unless_too_many(column, &tally, &ends.values),
+            Some(Some(told_apart)) => counts.add(column, &tally.only(told_apart, ends.values.len()), &ends.values),
+        }
+    }
+
+    /// What is counted of these rows, beside the attributes that they share.
+    fn own_fields(&self, reader: &mut Reader<'_, '_>, matching: &RowSet) -> Result<Vec<Column>, StorageError> {
+        if let Some(only) = &self.only {
+            let is_shared = |column: &Column| matches!(column, Column::Attr { level, .. } if SHARED.contains(level));
+            let named = only.iter().map(|field| field.column.clone());
+            return Ok(named.filter(|column| !is_shared(column)).collect());
+        }
+        let attributes = match reader {
+            Reader::Block(rows) => rows.attributes(matching)?,
+            Reader::Head(_, rows) => rows.attributes(matching)?,
+        };
+        Ok(DifferencesQuery::fields().chain(attributes).collect())
+    }
+
+    /// The ends of keys: when spans start, and whether they are selected.
+    fn ends(&self, query: &Query, source: &mut dyn RowSource, members: &Members<'_>) -> Result<Coded, StorageError> {
+        let selected = self.selection.narrow(source, query.tenant(), members.rows.clone())?;
+        let times = match &self.time {
+            None => Coded::nothing(members.len),
+            Some(key) => {
+                let loaded = source.load(&key.column, members.rows)?;
+                let (column, loaded) = (&key.column, loaded.as_ref());
+                Coded::of_key(key, ColumnData { column, loaded }, members)
+            }
+        };
+        let both = [times, Coded::of_set(&selected, members)];
+        let combined = Combined::new(&both, members.len);
+        Ok(Coded {
+            values: combined.keys(&both),
+            codes: combined.by_place,
+        })
+    }
+}
