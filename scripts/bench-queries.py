@@ -170,7 +170,10 @@ def questions_of_roots(server: Server) -> dict[str, tuple[Question, Question, fl
 
     names = {"many": roots[0], "few": roots[-1], "no roots": (others or [NOTHING])[0], "no spans": NOTHING}
     return {
-        **{f"TraceQL: rootName of {who} / name": both(server.traceql, f"{{rootName={json.dumps(name)}}}") for who, name in names.items()},
+        **{
+            f"TraceQL: rootName of {who} / name": both(server.traceql, f"{{rootName={json.dumps(name)}}}")
+            for who, name in names.items()
+        },
         "TraceQL: rootName and an error / name": both(server.traceql, f"{{rootName={json.dumps(roots[-1])} && status=error}}"),
         "TraceQL: rate of a rootName / name": both(server.traceql_by_minute, f"{{rootName={many}}} | rate()"),
         "TraceQL: rate of a rootServiceName / service": both(server.traceql_by_minute, f"{{rootServiceName={service}}} | rate()"),
