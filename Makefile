@@ -12,7 +12,7 @@ OUT = dist
 REGISTRY =
 TAG =
 
-.PHONY: help build package release print-bin-dir test bench demo demo-cluster fix setup setup-test
+.PHONY: help build package release print-bin-dir check test test-long bench demo demo-cluster fix setup setup-test
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -30,8 +30,14 @@ release: ## make packages, image, charts and checksums of this commit, in dist
 print-bin-dir: ## print the folder that `build` puts the programs into
 	@echo "$(CARGO_TARGET_DIR)/release"
 
-test: setup-test ## run all checks and tests, as CI does
-	$(in_env) scripts/test.sh
+check: setup-test ## check format, types and lints, and run the crates' own tests
+	$(in_env) scripts/test.sh check
+
+test: setup-test ## also test whole programs, clusters, charts and the page, as CI does
+	$(in_env) scripts/test.sh test
+
+test-long: setup-test ## also run the slowest tests, and random ones for longer
+	$(in_env) scripts/test.sh long
 
 bench: setup ## run the benchmarks, on a release build
 	$(in_env) cargo bench --workspace --bench '*'

@@ -92,7 +92,9 @@ has_prometheus() {
 browser_tests() {
   local tests=$root/tests/ui modules
   # Node from elsewhere does not go together with Debian's npm: only what is missing is installed.
-  need_commands node:nodejs npm:npm chromium:chromium
+  need_commands node:nodejs npm:npm
+  # The shell takes half of the whole browser's CPU time, but not every system has it.
+  command -v chromium-headless-shell >/dev/null || install_packages chromium-headless-shell || need_commands chromium:chromium
   modules=$cache/node/$(cat "$tests/package.json" "$tests/package-lock.json" | cksum | cut -d' ' -f1)
   if [ ! -f "$modules/complete" ]; then
     rm -rf "$modules"

@@ -22,7 +22,8 @@ static ENDED: Condvar = Condvar::new();
 #[must_use]
 pub struct Turn(());
 
-/// Waits for the turn of a test: clusters that shared too few cores would time each other out.
+/// Waits for the turn of a test: clusters that shared too few cores would time each other out. Where each test is a
+/// process, `.config/nextest.toml` sees to that.
 pub fn turn() -> Turn {
     let most = thread::available_parallelism().map_or(1, usize::from);
     let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);

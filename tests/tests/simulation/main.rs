@@ -34,11 +34,10 @@ mod wire;
 mod world;
 
 use std::process::Command;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// As many as continuous integration has time for.
-const SEEDS: u64 = 12;
+/// The fewest with which each of the above happens. `make test-long` runs more.
+const SEEDS: u64 = 4;
 
 /// Says which seed this process runs.
 const SEED: &str = "VT_SIM_SEED";
@@ -85,15 +84,6 @@ fn run_apart(seed: u64) -> Result<String, String> {
     }
 }
 
-/// The first run of a seed, which is made once for all tests.
-fn first_run(seed: u64) -> Result<String, String> {
-    static REPLAYED_RUN: OnceLock<Result<String, String>> = OnceLock::new();
-    match seed {
-        REPLAYED => REPLAYED_RUN.get_or_init(|| run_apart(seed)).clone(),
-        _ => run_apart(seed),
-    }
-}
-
 #[test]
 fn no_fault_breaks_a_promise() {
     if let Some(seed) = number(SEED) {
@@ -109,7 +99,7 @@ fn no_fault_breaks_a_promise() {
                 if seed >= end {
                     return broken;
                 }
-                match first_run(seed) {
+                match run_apart(seed) {
                     Ok(outcome) => println!("{outcome}"),
                     Err(why) => broken.push(why),
                 }
@@ -126,7 +116,7 @@ fn no_fault_breaks_a_promise() {
 
 #[test]
 fn a_seed_replays_event_by_event() {
-    let once = first_run(REPLAYED);
+    let once = run_apart(REPLAYED);
     assert_eq!(once, run_apart(REPLAYED));
     assert!(once.is_ok_and(|outcome| outcome.contains("trace")));
 }

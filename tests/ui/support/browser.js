@@ -8,6 +8,7 @@
 // A page that logs an error, throws one, or breaks its Content-Security-Policy fails its test when the browser is closed.
 
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { mkdir, readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -20,8 +21,14 @@ import { chromium } from 'playwright-core';
 /** For a condition that is awaited. A slow machine with a build without optimization may need it; a faster one does not wait so long. */
 const PATIENCE = 60_000;
 
+/** Chromium without its windows and toolbars, which the whole one also makes where it shows none: anew for each page of a test. */
+const SHELL = '/usr/bin/chromium-headless-shell';
+
 /** What Chromium is started with. */
-export const LAUNCH = { executablePath: process.env['CHROMIUM'] ?? '/usr/bin/chromium', args: ['--disable-gpu'] };
+export const LAUNCH = {
+  executablePath: process.env['CHROMIUM'] ?? (existsSync(SHELL) ? SHELL : '/usr/bin/chromium'),
+  args: ['--disable-gpu'],
+};
 
 /** The server's address without a slash at its end. */
 export const server = process.env['VT_UI_URL'] ?? 'http://127.0.0.1:10428';

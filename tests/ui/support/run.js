@@ -5,11 +5,11 @@
 // VT_UI_CORPUS      number of spans in the corpus
 // VT_UI_SEED        another number makes another corpus, with other causes at other rates
 // VT_UI_TIMES       fails also where a page takes longer than it should: for a release build on a machine that has nothing else to do
-// VT_UI_SCREENSHOTS folder for pictures of all pages; by default one in the system's temporary folder, whose path is printed
+// VT_UI_SCREENSHOTS folder for pictures of all pages; without it, none are made
 
 import { spawn } from 'node:child_process';
-import { mkdtemp, readdir, stat } from 'node:fs/promises';
-import { availableParallelism, tmpdir } from 'node:os';
+import { readdir, stat } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
@@ -32,12 +32,10 @@ const [server, browser] = await Promise.all([
   given ? { url: given, stop: async () => {} } : startWithCorpus(),
   chromium.launchServer(LAUNCH),
 ]);
-const screenshots = process.env['VT_UI_SCREENSHOTS'] ?? (await mkdtemp(join(tmpdir(), 'ui-screenshots-')));
-const env = { ...process.env, VT_UI_URL: server.url, VT_UI_BROWSER: browser.wsEndpoint(), VT_UI_SCREENSHOTS: screenshots };
+const env = { ...process.env, VT_UI_URL: server.url, VT_UI_BROWSER: browser.wsEndpoint() };
 // Pages beside each other would make times meaningless.
 const atOnce = process.env['VT_UI_TIMES'] ? 1 : availableParallelism();
 const tests = spawn(process.execPath, ['--test', `--test-concurrency=${atOnce}`, ...files], { env, stdio: 'inherit' });
 const status = await new Promise((resolve) => tests.on('exit', (code) => resolve(code ?? 1)));
 await Promise.all([server.stop(), browser.close()]);
-console.log(`pictures of the pages: ${screenshots}`);
 process.exit(status);
