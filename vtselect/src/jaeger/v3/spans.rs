@@ -121,7 +121,7 @@ impl Found {
         let list = resource_spans_json(&protobuf(&spans), JsonForm::Complete);
         let list = list.map_err(|error| QueryError::Storage(error.to_string()))?;
         let mut out = br#"{"result":{"spans":{"resourceSpans":"#.to_vec();
-        out.extend(list);
+        out.extend(list.into_bytes());
         out.extend(format!("}}{next}}}}}").into_bytes());
         Ok(out)
     }
