@@ -47,6 +47,7 @@ const READ_OTHERWISE: &[(&str, &[&str])] = &[
         "the web interface, in a browser in `tests/ui`",
         &[
             "/select/logsql/calls",
+            "/select/logsql/corrected_query",
             "/select/logsql/differences",
             "/select/logsql/traces",
         ],

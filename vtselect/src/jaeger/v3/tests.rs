@@ -204,5 +204,6 @@ async fn clients_can_ask_what_searches_can_do() {
     assert_eq!((status, &search["withoutServiceName"]), (200, &json!(true)));
     let operators = search["filter"]["operators"].as_array().unwrap();
     assert!(operators.contains(&json!("and")), "{answer}");
-    assert_eq!(search["paginated"], Value::Null);
+    assert!(search["paginated"] == true && search["spanSearch"] == true, "{answer}");
+    assert_eq!(search["spanSorting"], Value::Null);
 }
