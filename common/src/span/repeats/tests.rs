@@ -171,15 +171,20 @@ fn very_many_records_of_one_id_are_not_compared_each_with_each() {
     assert!(repeats(&records, Sameness::WithParts).is_empty());
 }
 
-/// What one span may be sent as.
-fn records() -> Vec<Span> {
-    vec![
+/// What one span may be sent as, twice and in any order: by an SDK that reports on running spans, or by a client of Zipkin.
+fn records() -> impl Strategy<Value = Vec<Span>> {
+    let reports = vec![
         record("GET", 0, &[("path", "/a")]),
-        record("GET /a", 95, &[("path", "/a"), ("by", "one")]),
-        record("", 95, &[("bytes", "2")]),
         record("GET /a", 40, &[("path", "/a"), ("rows", "1")]),
+        record("GET /a", 95, &[("path", "/a"), ("rows", "7")]),
+    ];
+    let parts = vec![
+        record("get", 0, &[("path", "/a")]),
+        record("", 95, &[("bytes", "2")]),
         without_start(9_000, 0),
-    ]
+    ];
+    let twice = |records: Vec<Span>| Just([records.clone(), records].concat()).prop_shuffle();
+    prop_oneof![twice(reports), twice(parts)]
 }
 
 fn sorted(mut spans: Vec<Span>) -> Vec<Span> {
@@ -198,16 +203,17 @@ fn replicas_keep_the_same_of_two_records_that_contradict_each_other() {
 
 proptest! {
     #[test]
-    fn the_order_of_records_does_not_matter(shuffled in Just([records(), records()].concat()).prop_shuffle()) {
-        let whole = each_once(records());
+    fn the_order_of_records_does_not_matter(mut records in records()) {
+        let whole = sorted(each_once(records.clone()));
         prop_assert_eq!(whole.len(), 1);
-        prop_assert_eq!(sorted(each_once(shuffled)), sorted(whole));
+        records.sort_by_key(|record| record.end);
+        prop_assert_eq!(sorted(each_once(records)), whole);
     }
 
     /// As a store does it.
     #[test]
-    fn records_can_be_joined_as_they_come(shuffled in Just(records()).prop_shuffle()) {
-        let stored = shuffled.into_iter().fold(Vec::new(), |stored, next| each_once([stored, vec![next]].concat()));
-        prop_assert_eq!(sorted(stored), sorted(each_once(records())));
+    fn records_can_be_joined_as_they_come(records in records()) {
+        let stored = records.iter().fold(Vec::new(), |stored, next| each_once([stored, vec![next.clone()]].concat()));
+        prop_assert_eq!(sorted(stored), sorted(each_once(records)));
     }
 }
