@@ -44,6 +44,9 @@ const MORE_CANDIDATES: usize = 16;
 /// So many traces are found by their roots while one candidate is judged.
 const ROOTS_PER_CANDIDATE: usize = 64;
 
+/// Up to so many are found by their roots before any is judged. Where there are more, the first few blocks mostly tell.
+const FIRST_ROOTS: usize = 1 << 12;
+
 /// A question for summaries made ready.
 pub(super) struct Summaries {
     query: SummariesQuery,
@@ -140,19 +143,24 @@ impl Summaries {
         }
         let mut top = Top::new(limit);
         let mut candidates = Candidates::new(limit.saturating_mul(2).max(FIRST_CANDIDATES), order, None);
-        let mut required = None;
-        while !self.judge_more(query, &mut candidates, &mut top)? {
-            // Few traces are found: then it may be few that have such a root at all.
+        let mut required: Option<RequiredTraces> = None;
+        loop {
+            // The more candidates were judged in vain, the more roots are worth finding.
             if let (Some(span), None) = (&self.required, &required) {
-                required = span.traces(query, candidates.judged.saturating_mul(ROOTS_PER_CANDIDATE))?;
-                let Some(RequiredTraces { traces, .. }) = &required else {
-                    continue;
-                };
-                if traces.len() <= limit.saturating_mul(2) {
-                    top.add(self.judge(query, traces.iter().copied().collect())?);
-                    break;
+                let most = candidates.judged.saturating_mul(ROOTS_PER_CANDIDATE);
+                required = span.traces(query, most.max(FIRST_ROOTS))?;
+                let traces = required.as_ref().map(|required| required.traces.clone());
+                match traces {
+                    Some(few) if few.len() <= limit.saturating_mul(2) => {
+                        top.add(self.judge(query, few.iter().copied().collect())?);
+                        break;
+                    }
+                    Some(_) => candidates = Candidates::new(limit.saturating_mul(2), order, traces),
+                    None => {}
                 }
-                candidates = Candidates::new(limit.saturating_mul(2), order, Some(traces.clone()));
+            }
+            if self.judge_more(query, &mut candidates, &mut top)? {
+                break;
             }
         }
         Ok(ids(top.into_best()))

@@ -108,6 +108,20 @@ fn expected(plan: &Plan, spans: &[Span]) -> String {
 
 proptest! {
     #[test]
+    fn traces_are_found_by_their_roots_wherever_these_lie(
+        spans in rooted_spans(), spread in spreads(), order in select(vec![Order::Newest, Order::Slowest]),
+        queries in vec((condition(), vec(stage(), 0..2), 1..4usize, ranges()), 4),
+    ) {
+        let view = view(&spans, spread);
+        for (filter, stages, limit, range) in queries {
+            let query = SummariesQuery { stages, ..SummariesQuery::new(limit, order, 3, Vec::new()) };
+            let plan = plan(Shape::Summaries(query), filter, range);
+            let found = answer(&plan, &view, QueryContext::unlimited()).unwrap();
+            prop_assert_eq!(text(found), expected(&plan, &spans), "{:?}", plan);
+        }
+    }
+
+    #[test]
     fn spans_are_grouped_by_their_roots_wherever_these_lie(
         spans in rooted_spans(), spread in spreads(),
         queries in vec((condition(), vec(stage(), 0..2), vec(key(), 0..3), ranges()), 4),
