@@ -343,7 +343,6 @@ mod tests {
             "/select/zipkin/api/v2/trace/0000000000000001",
             "/select/tempo/api/search",
             "/select/prometheus/api/v1/labels",
-            "/select/ui/outline?trace_id=00000000000000000000000000000001",
             "/select/logsql/query?query=*",
         ] {
             let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();

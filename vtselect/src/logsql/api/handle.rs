@@ -24,8 +24,13 @@ pub(super) struct Started {
 }
 
 impl LogsqlApi {
-    /// Waits for the turn of the query.
-    pub(super) async fn start(&self, call: &QueryCall, rate_seconds: Option<f64>) -> Result<Started, ApiError> {
+    /// Waits for the turn of the query. The second engine is for the caller to keep while it waits: a session that ended on the
+    /// thread would cancel, and the caller might hear of that before it hears of the work's own error.
+    pub(super) async fn start(
+        &self,
+        call: &QueryCall,
+        rate_seconds: Option<f64>,
+    ) -> Result<(Started, Engine), ApiError> {
         let session = self.runner.begin(call.call.tenant, call.timeout, call.asked()?).await?;
         let guard = session.cancel_with_client();
         let context = RequestContext {
@@ -33,11 +38,9 @@ impl LogsqlApi {
             now: call.at.saturating_sub(1),
             rate_seconds,
         };
-        Ok(Started {
-            engine: Engine::new(session, Handle::current(), context),
-            query: call.query.clone(),
-            guard,
-        })
+        let engine = Engine::new(session, Handle::current(), context);
+        let (query, kept) = (call.query.clone(), engine.clone());
+        Ok((Started { engine, query, guard }, kept))
     }
 
     /// The answer that `work` writes as JSON; with `explain=1` the report on how it was had instead.
@@ -48,7 +51,7 @@ impl LogsqlApi {
         work: impl FnOnce(&Engine, &Query) -> Result<String, ExecError> + Send + 'static,
     ) -> Result<Response, ApiError> {
         let began = Instant::now();
-        let Started { engine, query, guard } = self.start(call, rate_seconds).await?;
+        let (Started { engine, query, guard }, _session) = self.start(call, rate_seconds).await?;
         let explain = call.call.is_on("explain");
         let limits = engine.limits().clone();
         let answer = self.runner.pool().done(call.call.tenant, &limits, move || {

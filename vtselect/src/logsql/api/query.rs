@@ -65,7 +65,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
     }
     let table = table(&call)?;
     let content_type = if table.is_some() { TABLE } else { LINES };
-    let Started { engine, query, guard } = api.start(&call, None).await?;
+    let (Started { engine, query, guard }, _session) = api.start(&call, None).await?;
     let limits = engine.limits().clone();
     let (send, mut chunks) = mpsc::channel(CHUNKS);
     api.runner.pool().run(call.call.tenant, &limits, move || {
