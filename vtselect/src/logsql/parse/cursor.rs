@@ -97,6 +97,12 @@ impl<'q> Cursor<'q> {
         Some((Mark(*at), typo))
     }
 
+    /// The first typo that has an edit. One before it may be the same mistake, as seen from the parentheses around it.
+    pub(super) fn first_mendable(&self) -> Option<&Typo> {
+        let mendable = self.typos.iter().filter(|(_, typo)| typo.edit.is_some());
+        mendable.min_by_key(|(at, _)| *at).map(|(_, typo)| typo)
+    }
+
     /// The tokens in front of a place.
     pub(super) fn before(&self, mark: Mark) -> &[Token<'q>] {
         self.tokens.get(..mark.0).unwrap_or_default()

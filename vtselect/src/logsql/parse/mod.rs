@@ -82,7 +82,7 @@ pub(super) fn without_typos(text: &str, context: &ParseContext) -> Option<(Strin
         let mut cursor = Cursor::new(&text, *context);
         // A typo may be the reason why what follows it cannot be read.
         let _ = query::query(&mut cursor);
-        let mended = cursor.first_typo()?.1.mended(&text)?;
+        let mended = cursor.first_mendable()?.mended(&text)?;
         if let Ok(query) = parse_typed_query(&mended, context) {
             return Some((mended, query));
         }

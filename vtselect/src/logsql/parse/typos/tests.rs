@@ -139,6 +139,7 @@ fn a_query_is_corrected_where_each_typo_has_one_spelling() {
     let corrected = |typed| corrected_query(typed, &ParseContext::at(0));
     for (typed, meant) in [
         ("service = shop", r#""resource_attr:service.name":=shop"#),
+        ("(name=a)", "(name:=a)"),
         ("(name= x or kind =2) duration>1s", "(name:=x or kind:=2) duration:>1s"),
         (
             "name == é and http.route =~ \"^/a\"",
