@@ -22,7 +22,8 @@ const NOW_NANOS: i64 = NOW as i64 * 1_000_000_000;
 
 /// LogsQL over the rows of an example.
 pub fn over_rows(input: &[String], query: &str) -> Lines {
-    let query = parse_query(query, &ParseContext::at(NOW_NANOS)).map_err(|error| error.to_string())?;
+    let mut query = parse_query(query, &ParseContext::at(NOW_NANOS)).map_err(|error| error.to_string())?;
+    query.adapt_to_spans().map_err(|error| error.to_string())?;
     let input = InputRows(Arc::new(input.iter().map(|row| pairs(row)).collect()));
     let mut lines = Vec::new();
     let ran = input.run(&query, &mut |rows| {
