@@ -52,7 +52,7 @@ pub(super) type Among = Arc<HashSet<TraceId>>;
 
 /// Which traces are wanted.
 #[derive(Clone)]
-pub(super) struct Wanted {
+pub(super) struct WantedTraces {
     pub(super) limit: usize,
     pub(super) order: Order,
     pub(super) among: Option<Among>,
@@ -61,12 +61,12 @@ pub(super) struct Wanted {
 /// The first `limit` matching traces and their ranks.
 pub(super) fn search(query: &Arc<Query>, limit: usize, order: Order) -> Result<Vec<(u64, TraceId)>, StorageError> {
     let among = None;
-    search_for(query, &Wanted { limit, order, among })
+    search_for(query, &WantedTraces { limit, order, among })
 }
 
 /// The matching traces that are wanted, and their ranks.
-pub(super) fn search_for(query: &Arc<Query>, wanted: &Wanted) -> Result<Vec<(u64, TraceId)>, StorageError> {
-    let Wanted { limit, order, .. } = *wanted;
+pub(super) fn search_for(query: &Arc<Query>, wanted: &WantedTraces) -> Result<Vec<(u64, TraceId)>, StorageError> {
+    let WantedTraces { limit, order, .. } = *wanted;
     if limit == 0 {
         return Ok(Vec::new());
     }
@@ -118,7 +118,7 @@ pub(super) fn all_traces(query: &Arc<Query>, among: Option<Among>) -> Result<(Ve
 fn of_blocks(
     query: &Arc<Query>,
     blocks: Vec<Arc<StoredBlock>>,
-    wanted: &Wanted,
+    wanted: &WantedTraces,
     best: Best,
 ) -> Result<Best, StorageError> {
     let walk = Arc::new(Walk {
@@ -142,7 +142,7 @@ fn of_blocks(
 struct Walk {
     query: Arc<Query>,
     blocks: Vec<Arc<StoredBlock>>,
-    wanted: Wanted,
+    wanted: WantedTraces,
     best: Mutex<Best>,
 }
 
@@ -181,10 +181,10 @@ fn is_over(top: &Top, order: Order, max_start: u64) -> bool {
 fn of_source(
     query: &Query,
     rows: &mut dyn RowSource,
-    wanted: &Wanted,
+    wanted: &WantedTraces,
     threshold: Option<u64>,
 ) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
-    let Wanted { limit, order, .. } = *wanted;
+    let WantedTraces { limit, order, .. } = *wanted;
     let mut range = query.range();
     let least = threshold.unwrap_or_default();
     let found = match order {

@@ -21,7 +21,7 @@ use self::kinship::Kinship;
 use self::required::{RequiredSpan, RequiredTraces};
 use super::filter::RowFilter;
 use super::query::Query;
-use super::search::{self, Among, Wanted};
+use super::search::{self, Among, WantedTraces};
 use super::stream::Parts;
 use super::top::Top;
 use crate::engine::error::StorageError;
@@ -59,14 +59,14 @@ pub(super) struct Summaries {
 
 /// The candidates that are looked for next.
 struct Candidates {
-    wanted: Wanted,
+    wanted: WantedTraces,
     /// So many of the first ones were judged before
     judged: usize,
 }
 
 impl Candidates {
     fn new(limit: usize, order: Order, among: Option<Among>) -> Self {
-        let wanted = Wanted { limit, order, among };
+        let wanted = WantedTraces { limit, order, among };
         Self { wanted, judged: 0 }
     }
 }
