@@ -309,6 +309,16 @@ out_of_sync  s3:1
     }
 
     #[test]
+    fn new_columns_of_members_stand_behind_those_that_scripts_count() {
+        let table = shown(r#"[{"addr":"x:1","crowded":false,"full":false,"id":"a","voter":true,"zone":"z"}]"#);
+        let columns = table.lines().next().unwrap().split_whitespace();
+        assert!(
+            columns.eq(["addr", "full", "voter", "zone", "id", "crowded"]),
+            "{table}"
+        );
+    }
+
+    #[test]
     fn anything_is_shown_somehow() {
         assert_eq!(shown("[]"), "none\n");
         assert_eq!(shown("3"), "3\n");

@@ -106,10 +106,6 @@ const WORDS: &[(&str, &str)] = &[
         "number of slots; of a node: number of slots whose new spans it stores",
     ),
     ("full", "the disk of the node is nearly full: it takes no spans"),
-    (
-        "crowded",
-        "the disk of the node has no room for its share of the spans: the other nodes have it",
-    ),
     ("stopped", "the node has announced that it stops, and has not come back"),
     ("voter", "the node has a vote when a leader is elected"),
     (
@@ -217,6 +213,11 @@ const WORDS: &[(&str, &str)] = &[
         "time that the query waited while older ones held the memory (--search.maxMemory, --storage.maxQueryMemory)",
     ),
     ("query", "text of the query"),
+    // Scripts count the columns of `vtctl members`: new ones go behind those of releases.
+    (
+        "crowded",
+        "the disk of the node has no room for its share of the spans: the other nodes have it",
+    ),
 ];
 
 /// Of these, nothing means that nobody can say it now.
