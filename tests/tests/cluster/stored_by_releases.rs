@@ -232,8 +232,11 @@ fn a_cluster_opens_them() {
     for release in releases() {
         let data = unpack(&release.join("cluster.tar.zst"));
         let cluster = layout(data.path()).start();
-        // Until then answers say that they are partial: the select node may not have heard of the new addresses, or of the lifted mark.
+        // Nodes that were killed on another machine take that for a power cut, and ask each other for what their logs may have lost.
+        // Until then answers say that they are partial.
         cluster.wait_in_sync();
+        let lacks_nothing = |node: &Server| node.get("/internal/digest").0 == 200;
+        cluster.wait("no node lacks spans", || cluster.storage.iter().all(lacks_nothing));
         let is_whole = || !cluster.select[0].is_partial("/select/jaeger/api/services");
         cluster.wait("the select node reaches all spans", is_whole);
         check(&cluster.select[0], &release.join("cluster.json.zst"));
