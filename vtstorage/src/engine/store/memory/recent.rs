@@ -1,4 +1,4 @@
-//! Tells without reading anything that a span is new, as nearly all are. It remembers five bytes of each span that came lately, and of
+//! Tells without reading anything that a span is new, as nearly all are. It remembers a hash of each span that came lately, and of
 //! all earlier ones in which seconds they start. A span that it cannot clear is a *suspect*, which the store looks for.
 
 use crate::engine::batch::{SpanBatch, SpanRow};
@@ -64,11 +64,13 @@ impl RecentSpans {
     pub(crate) fn new(spans: usize, stored: impl Iterator<Item = RangeInclusive<u64>>) -> Self {
         let mut forgotten = Seconds::default();
         stored.for_each(|starts| forgotten.insert_range(&starts));
+        let (mut newer, limit) = (Generation::default(), spans / 2);
+        newer.reset(limit);
         Self {
-            newer: Generation::default(),
+            newer,
             older: Generation::default(),
             forgotten,
-            limit: spans / 2,
+            limit,
         }
     }
 
@@ -76,7 +78,7 @@ impl RecentSpans {
     pub(crate) fn make_room(&mut self, in_heads: impl FnOnce() -> usize) {
         if self.newer.spans >= self.limit && self.newer.spans >= in_heads() {
             self.forgotten.extend(&self.older.seconds);
-            self.older.clear();
+            self.older.reset(self.limit);
             std::mem::swap(&mut self.newer, &mut self.older);
         }
     }
@@ -85,10 +87,14 @@ impl RecentSpans {
     pub(crate) fn add(&mut self, batch: &SpanBatch) -> Suspects {
         let mut suspects = Suspects::default();
         let no_start = batch.no_start_column();
-        self.newer.spans += batch.rows.len();
+        let print = |row: &SpanRow| mix(hash_of_id(batch.tenant, row) ^ row.start);
+        let prints: Vec<u64> = batch.rows.iter().map(print).collect();
+        self.newer.spans += prints.len();
+        self.newer.prints.fetch(&prints);
+        self.older.prints.fetch(&prints);
         // Neighbours mostly start in the same second.
         let (mut second, mut is_forgotten) = (None, false);
-        for (number, row) in batch.rows.iter().enumerate() {
+        for (number, (row, print)) in batch.rows.iter().zip(prints).enumerate() {
             if second.replace(row.start / SECOND) != Some(row.start / SECOND) {
                 self.newer.seconds.insert(row.start);
                 is_forgotten = self.forgotten.contains(row.start);
@@ -97,7 +103,6 @@ impl RecentSpans {
             if no_start.is_some_and(|column| batch.row_cells(number).iter().any(|cell| cell.column == column)) {
                 self.newer.without_start.insert(id);
             }
-            let print = mix(id ^ row.start);
             let is_known = !self.newer.prints.insert(print) || self.older.prints.contains(print);
             let has_part = self.newer.without_start.contains(&id) || self.older.without_start.contains(&id);
             if is_known || has_part || is_forgotten {
@@ -121,10 +126,10 @@ struct Generation {
 }
 
 impl Generation {
-    /// Keeps its memory: the next spans are as many.
-    fn clear(&mut self) {
+    /// Empties it for so many spans.
+    fn reset(&mut self, spans: usize) {
         self.spans = 0;
-        self.prints.0.iter_mut().for_each(HashSet::clear);
+        self.prints.reset(spans);
         self.without_start.clear();
         self.seconds.0.clear();
     }
@@ -140,27 +145,58 @@ fn mix(bits: u64) -> u64 {
     product as u64 ^ (product >> 64) as u64
 }
 
-/// A set of 40 bits of hashes: eight choose a table, which has 32 more. Of three million, one new span in 400,000 is a suspect by
-/// chance. Small tables also grow without holding writers up.
-#[derive(Debug)]
-struct Fingerprints(Vec<HashSet<u32>>);
-
-impl Default for Fingerprints {
-    fn default() -> Self {
-        Self(vec![HashSet::new(); 256])
-    }
+/// A set of hashes, of which it keeps 32 bits in a bucket that the other bits choose. A bucket is one line of the CPU's cache: waiting
+/// for memory is most of what it costs to look a hash up.
+#[derive(Debug, Default)]
+struct Fingerprints {
+    /// Filled from the front; zeros are free
+    buckets: Vec<[u32; 16]>,
+    /// The hashes whose bucket was full
+    overflow: HashSet<u64>,
 }
 
+/// With so many hashes in a bucket on average, one in 200 overflows.
+const PER_BUCKET: usize = 10;
+
 impl Fingerprints {
+    /// Empties it, and makes room for so many hashes.
+    fn reset(&mut self, hashes: usize) {
+        self.buckets.clear();
+        self.buckets.resize(hashes / PER_BUCKET + 1, [0; 16]);
+        self.overflow = HashSet::new();
+    }
+
+    /// The number of a hash's bucket, and what stands for it there.
+    fn place(&self, hash: u64) -> (usize, u32) {
+        let bucket = (u128::from(hash) * self.buckets.len() as u128) >> 64;
+        (bucket as usize, (hash as u32).max(1))
+    }
+
+    /// Has the CPU fetch the buckets of hashes, which it does side by side where nothing depends on what they hold.
+    fn fetch(&self, hashes: &[u64]) {
+        let buckets = hashes.iter().filter_map(|hash| self.buckets.get(self.place(*hash).0));
+        std::hint::black_box(buckets.fold(0, |any, [first, ..]| any | first));
+    }
+
     /// Whether it is new.
     fn insert(&mut self, hash: u64) -> bool {
-        let table = self.0.get_mut((hash >> 56) as usize);
-        table.is_some_and(|table| table.insert(hash as u32))
+        let (bucket, print) = self.place(hash);
+        let bucket = self.buckets.get_mut(bucket).map_or(&mut [][..], |bucket| bucket);
+        if bucket.contains(&print) {
+            return false;
+        }
+        let used = bucket.iter().filter(|print| **print != 0).count();
+        match bucket.get_mut(used) {
+            Some(free) => *free = print,
+            None => return self.overflow.insert(hash),
+        }
+        true
     }
 
     fn contains(&self, hash: u64) -> bool {
-        let table = self.0.get((hash >> 56) as usize);
-        table.is_some_and(|table| table.contains(&(hash as u32)))
+        let (bucket, print) = self.place(hash);
+        let has = |bucket: &[u32; 16]| bucket.contains(&print) || (bucket[15] != 0 && self.overflow.contains(&hash));
+        self.buckets.get(bucket).is_some_and(has)
     }
 }
 
@@ -235,6 +271,15 @@ mod tests {
         let stored = noon().0 - 200 * SECOND..=noon().0 + SECOND;
         let mut recent = RecentSpans::new(1_000, std::iter::once(stored));
         assert_eq!(add(&mut recent, 1_990, 20), (10, false));
+    }
+
+    #[test]
+    fn more_hashes_than_there_is_room_for_are_all_known() {
+        let mut prints = Fingerprints::default();
+        prints.reset(100);
+        assert!((1..2_000).all(|number| prints.insert(mix(number))));
+        assert!((1..2_000).all(|number| prints.contains(mix(number)) && !prints.insert(mix(number))));
+        assert!(!(2_000..4_000).any(|number| prints.contains(mix(number))));
     }
 
     #[test]

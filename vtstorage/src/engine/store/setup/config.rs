@@ -4,6 +4,9 @@ use super::cache_size::CacheSize;
 use common::config::{ByteSize, EffectiveFlags, Period};
 use std::path::PathBuf;
 
+/// Their memory is taken at once: a zero too many must not end the process without a word.
+const MAX_RECENT_SPANS: usize = 1_000_000_000;
+
 /// When written batches reach the disk itself. A killed process loses nothing in any mode; the mode decides what a
 /// power cut or a crash of the operating system can take from this node. Where other nodes have copies, it is fetched
 /// from them.
@@ -168,6 +171,11 @@ impl StorageConfig {
                 "--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent exclude each other".into(),
             );
         }
+        if self.storage_max_recent_spans > MAX_RECENT_SPANS {
+            return Err(format!(
+                "--storage.maxRecentSpans is at most {MAX_RECENT_SPANS}, which takes 7 GB of memory"
+            ));
+        }
         Ok(())
     }
 
@@ -203,6 +211,7 @@ mod tests {
     #[test]
     fn contradictions_are_refused() {
         assert!(parse(&["--retentionPeriod=5h"]).check().is_err());
+        assert!(parse(&["--storage.maxRecentSpans=30000000000"]).check().is_err());
         let both = [
             "--retention.maxDiskSpaceUsageBytes=1GB",
             "--retention.maxDiskUsagePercent=80",
