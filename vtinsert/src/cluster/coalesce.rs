@@ -116,7 +116,12 @@ impl Coalescer {
 
     /// Sends the batch that was begun with number `begun`, unless it has gone already.
     async fn send_late(self: Arc<Self>, lane: Lane, begun: u64) {
-        tokio::time::sleep(self.delay).await;
+        match lane.purpose {
+            Purpose::Replica => tokio::time::sleep(self.delay).await,
+            // These requests have waited once, and those of one message come here together. A second wait would cost clients that
+            // wait for each answer two fifths of their throughput, for as long as a node is away or full.
+            Purpose::Hint { .. } => tokio::task::yield_now().await,
+        }
         let mut open = self.open.lock();
         if open.lanes.get(&lane).is_some_and(|(number, _)| *number == begun)
             && let Some((_, batch)) = open.lanes.remove(&lane)

@@ -21,6 +21,23 @@ fn note_full(cluster: &MemoryCluster, id: u64) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_write_that_needs_hints_waits_no_longer_than_others() {
+    let cluster = MemoryCluster::new(3, 2);
+    let sink = sink(&cluster);
+    let took = async |seed| {
+        let begun = Instant::now();
+        sink.write(batch(seed, 50)).await.unwrap();
+        begun.elapsed()
+    };
+    let usual = took(0).await;
+    cluster.node_of(1).fails(full());
+    // It waits until the node has no read lease.
+    took(1).await;
+    note_full(&cluster, 1);
+    assert_eq!(took(2).await, usual);
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_holds_up_nobody_while_others_have_the_spans() {
     // Also with as many copies as nodes.
     for (nodes, factor, copies) in [(3, 2, 2), (3, 3, 2), (2, 2, 1)] {
