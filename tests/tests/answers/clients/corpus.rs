@@ -14,8 +14,8 @@ const ODD: TraceId = TraceId([0xd; 16]);
 /// Its first half is zeros, as in ids of older clients.
 const LONG: TraceId = TraceId(0xabc_u128.to_be_bytes());
 
-/// In seconds, and at a full minute.
-static NOW: LazyLock<u64> = LazyLock::new(|| UnixNanos::now().0 / SECOND / 60 * 60);
+/// In seconds, and at a full minute that is over: TraceQL's numbers end 30 seconds ago, and would else lack the last interval at times.
+static NOW: LazyLock<u64> = LazyLock::new(|| (UnixNanos::now().0 / SECOND / 60 - 1) * 60);
 
 /// A text with the ids of both traces, and with the hour that they are in. The long one lies before `$LATER`.
 pub(super) fn filled_in(text: &str) -> String {

@@ -85,7 +85,8 @@ async fn a_store_that_could_not_write_its_files_goes_on_or_ends() {
     let end = Instant::now() + Duration::from_secs(120);
     while !engine.has_failed() && write(&engine, message("shop", spans(10, 10, 2))).await.is_err() {
         assert!(Instant::now() < end, "it neither goes on nor ends");
-        engine.maintain().await.unwrap();
+        // It may be the one that finds RocksDB at its end.
+        let _ = engine.maintain().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(engine);
