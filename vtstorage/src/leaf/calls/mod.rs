@@ -25,8 +25,8 @@ const LOOKED_UP: usize = 1 << 10;
 /// Names a block within a store.
 type BlockKey = (u32, BlockId);
 
-/// The calls that match the plan, counted from the service of the parent to that of the span. A repeated span counts
-/// once where its repeats lie in heads or in one block. Callers are looked for in all that is stored here, in the
+/// The calls that match the plan, counted from the service of the parent to that of the span. Superseded rows do not
+/// count. Callers are looked for in all that is stored here, in the
 /// extent or not.
 pub(super) fn calls(query: &Arc<Query>) -> Result<Edges, StorageError> {
     let mut heads = Spans::default();
