@@ -53,6 +53,12 @@ fn exports_go_on(replication_factor: u8, tag: u16) {
         );
     });
     load.check(&cluster.select[0]);
+    // As a supervisor does. A sync that is under way in the moment in which a write finds no room ends RocksDB.
+    if cluster.storage[0].has_exited() {
+        println!("the node has ended");
+        cluster.storage[0].wait();
+        cluster.storage[0].start_again();
+    }
     disk.make_room();
     cluster.wait("it gets its share again", || slots_of_first(&cluster) > 0);
     cluster.wait_in_sync();

@@ -6,6 +6,8 @@ use super::log_mark::Mark;
 use crate::engine::error::StorageError;
 use common::time::UnixNanos;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, ErrorKind, Options};
+use std::fs::{DirEntry, File};
+use std::io;
 use std::path::Path;
 
 /// What became of the log.
@@ -74,10 +76,27 @@ fn mark_in(db: &DB) -> Result<Option<Mark>, StorageError> {
     Ok(db.get(keys::LOG_MARK)?.as_deref().and_then(Mark::from_bytes))
 }
 
+/// The files of RocksDB's log.
+fn logs(path: &Path) -> io::Result<impl Iterator<Item = DirEntry>> {
+    let files = std::fs::read_dir(path)?.flatten();
+    Ok(files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log")))
+}
+
+/// Syncs the files of the log without RocksDB, which hands each write to the system at once.
+pub(super) fn sync_logs(path: &Path) -> io::Result<()> {
+    for log in logs(path)? {
+        match File::open(log.path()) {
+            // What it held is in other files by now.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            file => file?.sync_data()?,
+        }
+    }
+    File::open(path)?.sync_all()
+}
+
 /// When the oldest log was begun: nothing in any of them is older.
 fn oldest_log(path: &Path) -> UnixNanos {
-    let files = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let logs = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log"));
+    let logs = logs(path).into_iter().flatten();
     let begun = logs.map(|log| log.metadata().and_then(|log| log.created()).ok());
     let begun: Option<Vec<_>> = begun.collect();
     let oldest = begun.and_then(|begun| begun.into_iter().min());

@@ -260,6 +260,10 @@ impl Rocks {
 
     /// Syncs everything written so far.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
+        // RocksDB gets over a write to its log that found no room. If it is then asked to sync that log, it has to be opened anew.
+        if self.is_full() {
+            return log_open::sync_logs(&self.directory.data).map_err(|e| StorageError::Full(e.to_string()));
+        }
         self.written(self.db.flush_wal(true))
     }
 

@@ -12,6 +12,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+/// The store does not see that its disk fills.
+fn with_ample_space() -> Environment {
+    let ample = DiskSpace {
+        free: 1 << 40,
+        total: 1 << 40,
+    };
+    Environment {
+        disk: Arc::new(move |_| Ok(ample)),
+        ..environment()
+    }
+}
+
 /// Waits until spans are stored again.
 async fn until_written(engine: &Engine, first: u64) {
     let end = Instant::now() + Duration::from_secs(60);
@@ -53,15 +65,7 @@ async fn a_store_on_a_full_disk_opens_and_answers_and_takes_spans_again_when_the
 async fn a_store_that_stopped_with_ample_space_opens_although_the_disk_is_full_by_then() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
-    let ample = DiskSpace {
-        free: 1 << 40,
-        total: 1 << 40,
-    };
-    let environment = Environment {
-        disk: Arc::new(move |_| Ok(ample)),
-        ..environment()
-    };
-    let engine = Engine::open_in(config(&path, &[]), environment).unwrap();
+    let engine = Engine::open_in(config(&path, &[]), with_ample_space()).unwrap();
     write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
     drop(engine);
     disk.fill();
@@ -97,18 +101,28 @@ async fn a_store_that_could_not_write_its_files_goes_on_or_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_found_no_room_is_synced_and_the_store_goes_on() {
+    let Some(disk) = SmallDisk::new(300) else { return };
+    // The log shall meet the full disk, not be kept from it.
+    let engine = Engine::open_in(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
+    disk.fill();
+    let mut written = 0;
+    while write(&engine, message("shop", spans(written, 1_000, 2))).await.is_ok() {
+        written += 1_000;
+    }
+    assert!(engine.inner.rocks.is_full());
+    engine.inner.rocks.sync().unwrap();
+    disk.make_room();
+    until_written(&engine, written).await;
+    assert!(!engine.has_failed());
+    assert_holds(&engine.view(), spans(0, written + 10, 2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn blocks_that_could_not_be_merged_on_a_full_disk_are_merged_later() {
     let Some(disk) = SmallDisk::new(300) else { return };
     // The merge shall meet the full disk, not be kept from it.
-    let ample = DiskSpace {
-        free: 1 << 40,
-        total: 1 << 40,
-    };
-    let environment = Environment {
-        disk: Arc::new(move |_| Ok(ample)),
-        ..environment()
-    };
-    let engine = Engine::open_in(config(&disk.path().join("store"), &[]), environment).unwrap();
+    let engine = Engine::open_in(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
     for round in 0..7 {
         write(&engine, message("shop", spans(round * 50, 50, 5))).await.unwrap();
         engine.force_flush().await.unwrap();
