@@ -11,7 +11,7 @@ use super::forced_recovery::{follows, next};
 use super::identity;
 use super::raft;
 use super::reach::introductions;
-use common::cluster::{ClusterId, ClusterState, Command, Level, NodeId, Part};
+use common::cluster::{ClusterId, ClusterState, Command, Level, NodeId, Part, READ_LEASE};
 use common::ids::Epoch;
 use std::io;
 use std::sync::Arc;
@@ -73,6 +73,8 @@ fn has_given_up_nothing(before: &ClusterState, now: &ClusterState, node: NodeId)
 
 /// Ends the node when others have gone on in a consensus that came before its own.
 pub(super) async fn watch_others(core: Arc<Core>) {
+    // So long a node may still tell of a majority that this one was a part of before it was started.
+    sleep(READ_LEASE).await;
     loop {
         sleep(LOOK).await;
         let who = core.identity.who();

@@ -1,14 +1,20 @@
 //! Most voters have lost their disks, and the cluster goes on from what is left.
 
-use super::seats::{Cluster, Kind, until, until_state};
+use super::seats::{Cluster, Kind, PATIENCE, until, until_state};
 use super::settings;
 use crate::cluster::ClusterNode;
 use common::cluster::{ClusterState, Command, Level, NodeId, Reports, Slot, copies};
 use std::sync::Arc;
+use tokio::time::timeout;
+
+/// Awaits that the node ends by itself, and gives its reason.
+async fn until_ended(node: &ClusterNode) -> String {
+    timeout(PATIENCE, node.failed()).await.expect("the node ends in time")
+}
 
 /// The node ends by itself, for this reason, and its supervisor starts it.
 async fn start_again(cluster: &mut Cluster, at: usize) {
-    let why = cluster.node(at).failed().await;
+    let why = until_ended(cluster.node(at)).await;
     assert!(why.contains("anew"), "{why}");
     cluster.kill(at).await;
     cluster.start(at).await;
@@ -266,7 +272,7 @@ async fn a_node_that_went_on_alone_comes_back_to_those_that_were_cut_off() {
     cluster.node(leader).propose(settings(3)).await.unwrap();
 
     cluster.net.isolate(&cluster.seats[alone].addr, false);
-    let why = cluster.node(alone).failed().await;
+    let why = until_ended(cluster.node(alone)).await;
     assert!(why.contains("gone on without"), "{why}");
     cluster.kill(alone).await;
     cluster.start(alone).await;
