@@ -8,10 +8,12 @@ pub mod cluster;
 pub mod config;
 pub mod contract;
 pub mod date;
+pub mod erasure;
 #[cfg(test)]
 mod golden;
 pub mod http;
 pub mod ids;
+pub mod mask;
 pub mod memory;
 pub mod open_files;
 pub mod otlp;

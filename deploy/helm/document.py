@@ -65,8 +65,8 @@ OPAQUE = {
     "behavior",
 }  # fmt: skip
 
-# They guard access: at a wrong place, or with other keys within, they would leave it open.
-GUARDS = {"auth", "cluster", "loadBalancerSourceRanges", "networkPolicy", "tls"}
+# They guard access or secrets: at a wrong place, or with other keys within, they would leave it open.
+GUARDS = {"auth", "cluster", "loadBalancerSourceRanges", "mask", "networkPolicy", "tls"}
 
 # Without these nothing can be made, whereas `null` for any other text or number says that there is none.
 NEEDED = {"dnsDomain", "maxReplicas", "maxUnavailable", "mountPath", "pathType", "replicationFactor", "repository", "size"}

@@ -1,6 +1,7 @@
 //! The commands as they are typed, each with the text of its `--help`. What they come to is a matter of `order`.
 
 use super::connection::ConnectionConfig;
+use super::mask::MaskAction;
 use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
@@ -58,7 +59,8 @@ pub(crate) enum Command {
     Slots,
     /// Show or change the settings of the whole cluster, or of a vtsingle
     ///
-    /// Without an argument, shows the settings, and under `waiting` the flags of nodes that wait for your yes.
+    /// Without an argument, shows the settings, under `waiting` the flags of nodes that wait for your yes,
+    /// and under `bin` the days that are out of sight but can still be brought back.
     /// A change needs --yes and no restart. Without --yes, the node says what it would do or delete.
     ///
     ///   vtctl settings retention=30d
@@ -69,7 +71,8 @@ pub(crate) enum Command {
         ///   replication_factor=COPIES  number of copies of each span
         ///   retention=PERIOD           how long spans are kept, such as 30d
         ///   today=DAY                  day from which the age of spans is counted, such as 2026-12-20
-        ///   kept_from=DAY              oldest day that is kept
+        ///   kept_from=DAY              oldest day that is kept, after a disk was too full for it
+        ///   bin=empty                  delete the days in the bin now
         /// and, where `waiting` asks for it:
         ///   max_disk_usage_percent=PERCENT
         ///   max_disk_space_usage_bytes=SIZE
@@ -154,6 +157,11 @@ pub(crate) enum Command {
     Snapshot {
         #[command(subcommand)]
         action: SnapshotAction,
+    },
+    /// Try a file of rules for --mask.config before it is switched on
+    Mask {
+        #[command(subcommand)]
+        action: MaskAction,
     },
     /// Print what the node answers at a path. Useful where there is no curl
     ///
@@ -274,11 +282,11 @@ fn setting(text: &str) -> Result<Value, String> {
             Ok(number) => Ok(json!({ name: number })),
             Err(_) => Err(format!("{name} is a small whole number")),
         },
-        Some((name @ ("retention" | "today" | "kept_from" | "max_disk_space_usage_bytes"), value)) => {
+        Some((name @ ("retention" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"), value)) => {
             Ok(json!({ name: value }))
         }
         _ => Err(
-            "expected replication_factor=COPIES, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
+            "expected replication_factor=COPIES, retention=PERIOD (such as 30d), bin=empty, today=DAY or kept_from=DAY (such as \
              2026-12-20); or, where a node asks for it, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE"
                 .to_owned(),
         ),

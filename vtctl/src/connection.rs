@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use common::access::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OperatorToken};
+use common::ids::TenantId;
 use common::rpc::{SecretConfig, SecretError};
 use common::tls::{CallerTlsConfig, ClientTls, TlsError};
 use http_body_util::{BodyExt, Full, Limited};
@@ -21,7 +22,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -87,6 +88,7 @@ struct Asked<'a> {
     method: Method,
     body: &'a str,
     authorization: Option<HeaderValue>,
+    tenant: Option<TenantId>,
 }
 
 /// Any failure of a connection; its chain of sources is its text.
@@ -121,6 +123,7 @@ pub(crate) struct Caller {
     has_space_behind: bool,
     /// Operators' tokens that are known so far
     tokens: Mutex<Vec<OperatorToken>>,
+    tenant: OnceLock<TenantId>,
 }
 
 impl ConnectionConfig {
@@ -141,6 +144,7 @@ impl ConnectionConfig {
             authorization: self.authorization()?,
             has_space_behind: password.is_some_and(|password| password.ends_with(char::is_whitespace)),
             tokens: Mutex::new(OperatorToken::of_cluster(&secret.credentials()?.cluster_secrets())),
+            tenant: OnceLock::new(),
         })
     }
 
@@ -201,6 +205,11 @@ impl Target {
 }
 
 impl Caller {
+    /// Has all further requests name a tenant. There is one, the first.
+    pub(crate) fn set_tenant(&self, tenant: TenantId) {
+        self.tenant.get_or_init(|| tenant);
+    }
+
     /// Where to call a member whose `host:port` another node has told: over TLS if that was. All nodes of a cluster speak it, or none.
     pub(crate) fn addr_of_member(&self, addr: &str) -> String {
         match self.tls {
@@ -251,6 +260,7 @@ impl Caller {
             method: method.clone(),
             body,
             authorization,
+            tenant: self.tenant.get().copied(),
         };
         let (mut refused, wanted) = self
             .exchange(target, asked(self.authorization.clone()), was_sent)
@@ -316,6 +326,10 @@ fn request(target: &Target, asked: Asked<'_>, uri: &str) -> Result<Request<Full<
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if !is_absolute {
         headers.insert(HOST, HeaderValue::try_from(&target.authority)?);
+    }
+    if let Some(tenant) = asked.tenant {
+        headers.insert("accountid", tenant.account().into());
+        headers.insert("projectid", tenant.project().into());
     }
     if let Some(authorization) = asked.authorization {
         headers.insert(AUTHORIZATION, authorization);
@@ -420,6 +434,7 @@ mod tests {
                 authorization: None,
                 has_space_behind: false,
                 tokens: Mutex::default(),
+                tenant: OnceLock::new(),
             };
             caller.addr_of_member("n2:7")
         };

@@ -7,6 +7,7 @@ mod ask;
 mod commands;
 mod connection;
 mod flags;
+mod mask;
 mod order;
 mod snapshots;
 mod table;
@@ -16,6 +17,7 @@ use answer::Answer;
 use ask::AskError;
 use commands::Arguments;
 use connection::{Caller, ConnectionError};
+use mask::MaskAction;
 use order::{Order, Request, Warning};
 use snapshots::{SnapshotError, SnapshotOrder};
 use std::ffi::OsString;
@@ -32,6 +34,8 @@ enum Failed {
     Ask(#[from] ask::AskError),
     #[error(transparent)]
     Snapshots(#[from] SnapshotError),
+    #[error(transparent)]
+    Mask(#[from] mask::TrialError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotSure(String),
     /// Said after what was done is shown
@@ -74,6 +78,18 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
         Request::Get(path) => {
             let text = ask::ask(caller, addrs, &path).await?;
             return Ok(writeln!(out, "{}", text.trim_end())?);
+        }
+        Request::Mask(MaskAction::Try { rules, choices }) => {
+            serde_json::to_string(&mask::try_on_spans(caller, addrs, &rules, &choices).await?)?
+        }
+        Request::Mask(MaskAction::Text {
+            rules,
+            attribute,
+            key_file,
+        }) => {
+            let input = io::read_to_string(io::stdin())?;
+            let text = mask::text(&rules, &attribute, key_file.as_deref(), &input)?;
+            return Ok(writeln!(out, "{text}")?);
         }
         Request::Post(path) => {
             let text = ask::tell(caller, addrs, &path, &io::read_to_string(io::stdin())?).await?;

@@ -1,6 +1,7 @@
 //! What a command comes to: a question, or an order with what it will do. Pure.
 
 use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, TransferAction};
+use super::mask::MaskAction;
 use super::snapshots::SnapshotOrder;
 use clap_complete::Shell;
 use serde_json::{Value, json};
@@ -21,6 +22,8 @@ pub(crate) enum Request {
         /// As of an [`Order`]
         warning: Option<String>,
     },
+    /// Reads spans at most
+    Mask(MaskAction),
     /// Asks no node
     Completions(Shell),
 }
@@ -79,6 +82,7 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
             Some(QueryAction::End { id }) => at_once("/internal/queries/end", json!({ "id": id }).to_string()),
         },
         Command::Snapshot { action } => snapshot(action, unnamed),
+        Command::Mask { action } => Request::Mask(action.clone()),
         Command::Get { path } => Request::Get(path.clone()),
         Command::Post { path } => Request::Post(path.clone()),
         Command::Completions { shell } => Request::Completions(*shell),

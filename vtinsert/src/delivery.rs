@@ -1,14 +1,17 @@
-//! From the body of a request, in whatever form it came, to a message that can be written: decompressed, in protobuf, and
-//! without the spans that cannot be stored.
+//! From the body of a request, in whatever form it came, to a message that can be written: decompressed, in protobuf,
+//! without the spans that cannot be stored, and masked.
 
 use crate::admission::Reservation;
 use crate::decompress::Encoding;
 use crate::error::InsertError;
+use crate::masking::Masks;
 use crate::otlp::validate::{Reason, Rejections, Validated, Validator, unknown_field};
 use crate::report::Report;
 use crate::translate::Translator;
 use bytes::Bytes;
+use common::config::ByteSize;
 use common::ids::{RequestId, TenantId};
+use common::mask::Tally;
 use common::otlp::json::{self, LeftOut};
 use common::otlp::{decode, mend_texts, view};
 use std::fmt::Display;
@@ -47,6 +50,8 @@ pub(crate) struct Prepared {
     pub spans: u64,
     pub report: Report,
     pub request_id: RequestId,
+    /// What was masked in it
+    pub masked: Tally,
     /// Size of the body after decompression
     pub bytes: u64,
     /// To be held until it is written
@@ -63,9 +68,41 @@ impl Delivery {
     }
 
     /// Everything that takes processor time. `limit` is the largest plain size.
-    pub(crate) fn prepare(mut self, validator: &Validator, limit: usize) -> Result<Prepared, InsertError> {
-        let plain = self.encoding.decompress(self.body, limit, &mut self.memory)?;
+    pub(crate) fn prepare(
+        mut self,
+        validator: &Validator,
+        masks: Option<&Masks>,
+        limit: ByteSize,
+    ) -> Result<Prepared, InsertError> {
+        let body = std::mem::take(&mut self.body);
+        let plain = self.encoding.decompress(body, limit.as_usize(), &mut self.memory)?;
         let bytes = plain.len() as u64;
+        let (validated, left_out) = self.read(plain, validator).map_err(|error| match masks {
+            Some(masks) => masks.clean_error(error),
+            None => error,
+        })?;
+        let mut report = report(&validated, left_out);
+        let (otlp, masked) = match masks {
+            Some(masks) => {
+                masks.clean_report(&mut report);
+                mask(masks, validated.otlp, limit, &mut self.memory)?
+            }
+            None => (validated.otlp, Tally::default()),
+        };
+        Ok(Prepared {
+            // Of what is masked: the id is stored, and a short secret could be guessed from a hash that has it.
+            request_id: RequestId::of(self.tenant, &otlp),
+            report,
+            otlp,
+            spans: validated.spans,
+            masked,
+            bytes,
+            memory: self.memory,
+        })
+    }
+
+    /// The good spans of a body that is not compressed.
+    fn read(&mut self, plain: Bytes, validator: &Validator) -> Result<(Validated, LeftOut), InsertError> {
         let (message, left_out, unread) = match self.format {
             Format::Protobuf if plain.starts_with(b"{") => {
                 return Err(bad_request(
@@ -104,15 +141,22 @@ impl Delivery {
         if is_empty(&validated) && !matches!(self.format, Format::Other(_)) {
             must_be_known(&validated.otlp, &left_out)?;
         }
-        Ok(Prepared {
-            request_id: RequestId::of(self.tenant, &validated.otlp),
-            report: report(&validated, left_out),
-            otlp: validated.otlp,
-            spans: validated.spans,
-            bytes,
-            memory: self.memory,
-        })
+        Ok((validated, left_out))
     }
+}
+
+/// A valid message as it may be stored: the same bytes, unless a rule finds something.
+fn mask(masks: &Masks, otlp: Bytes, limit: ByteSize, memory: &mut Reservation) -> Result<(Bytes, Tally), InsertError> {
+    let (Some(masked), tally) = masks.rules().request(&otlp) else {
+        return Ok((otlp, Tally::default()));
+    };
+    if masked.len() > limit.as_usize().max(otlp.len()) {
+        let what = "masked request";
+        return Err(InsertError::TooLarge { what, limit });
+    }
+    // The copy takes the place of the message, which is freed here.
+    memory.try_add(masked.len().saturating_sub(otlp.len()))?;
+    Ok((masked.into(), tally))
 }
 
 /// Judges a message. One with texts that are not UTF-8, or whose spans stand where they did in older versions, is mended
@@ -198,7 +242,8 @@ mod tests {
     fn json_that_could_be_mended_is_not_refused_for_good_while_memory_is_short() {
         let half_a_character = br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"\ud83d"}]}]}]}"#;
         let validator = Validator::new(LIMITS, TimeRange::ALL);
-        let prepare = |admission| delivery(Format::Json, half_a_character, admission).prepare(&validator, 1 << 10);
+        let prepare =
+            |admission| delivery(Format::Json, half_a_character, admission).prepare(&validator, None, ByteSize::kib(1));
         // The least that there can be, which the body takes: it can never be mended.
         let little = Admission::new(1, 1, Duration::ZERO);
         assert!(matches!(prepare(&little), Err(InsertError::BadRequest(_))));
@@ -228,7 +273,7 @@ mod tests {
             b"x",
             &Admission::new(1, 1 << 20, Duration::ZERO),
         );
-        let prepared = delivery.prepare(&Validator::new(LIMITS, TimeRange::ALL), 10);
+        let prepared = delivery.prepare(&Validator::new(LIMITS, TimeRange::ALL), None, ByteSize::kib(1));
         let report = prepared.map(|prepared| prepared.report.to_string()).unwrap();
         assert_eq!(report, "1 span: cannot be read; left out: span 0");
     }

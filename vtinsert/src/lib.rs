@@ -17,6 +17,7 @@ mod failure_log;
 mod grpc;
 mod jaeger;
 mod loss_log;
+mod masking;
 mod metrics;
 pub mod node;
 pub mod otlp;
@@ -30,6 +31,7 @@ mod zipkin;
 
 pub use config::{InsertConfig, TimeWindow};
 pub use error::InsertError;
+pub use masking::{MaskConfig, Masks};
 pub use otlp::REQUIRED_RIGHTS;
 pub use ports::OtherProtocolsConfig;
 pub use receiver::Receiver;

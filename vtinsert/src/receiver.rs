@@ -9,6 +9,7 @@ use crate::delivery::{Delivery, Format, Prepared};
 use crate::error::InsertError;
 use crate::failure_log::FailureLog;
 use crate::loss_log::LossLog;
+use crate::masking::Masks;
 use crate::metrics::{self, DropMetrics, ProtocolMetrics};
 use crate::otlp;
 use crate::otlp::validate::{SpanLimits, Validator};
@@ -20,6 +21,7 @@ use axum::http::{Extensions, StatusCode, request};
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::http::{GrpcServices, Lifecycle, Peer};
 use common::ids::TenantId;
+use common::reload::Reloaded;
 use common::rpc_status::Refused;
 use common::tenancy::{Quotas, tenant_of};
 use common::time::{TimeRange, UnixNanos};
@@ -36,6 +38,7 @@ pub struct Receiver {
     body_limits: BodyLimits,
     admission: Admission,
     quotas: Option<Arc<Quotas>>,
+    masks: Option<Reloaded<Masks>>,
     drops: DropMetrics,
     losses: LossLog,
     failures: FailureLog,
@@ -49,16 +52,17 @@ impl Receiver {
     /// Spans must start within `window` of the wall clock. Metrics go to the recorder installed at this time.
     pub fn new(config: InsertConfig, window: TimeWindow, sink: Arc<dyn SpanSink>) -> Arc<Self> {
         let around = move || window.around(Now::of(UnixNanos::now(), None));
-        Self::with_window(config, around, sink, None)
+        Self::with_window(config, around, sink, None, None)
     }
 
     /// The same with a window that is asked for with each request: when spans may start that are taken now. And with limits of
-    /// tenants, if given.
+    /// tenants and rules for masking, if given.
     pub fn with_window(
         config: InsertConfig,
         window: impl Fn() -> TimeRange + Send + Sync + 'static,
         sink: Arc<dyn SpanSink>,
         quotas: Option<Arc<Quotas>>,
+        masks: Option<Reloaded<Masks>>,
     ) -> Arc<Self> {
         metrics::describe();
         let requests = usize::try_from(config.insert_max_concurrent).unwrap_or(usize::MAX);
@@ -80,6 +84,7 @@ impl Receiver {
                 config.insert_max_queue_duration.as_duration(),
             ),
             quotas,
+            masks,
             drops: DropMetrics::new(),
             losses: LossLog::default(),
             failures: FailureLog::default(),
@@ -165,18 +170,21 @@ impl Receiver {
         }
         let _slot = self.admission.slot().await?;
         let validator = Validator::new(self.limits, (self.window)());
-        let limit = self.body_limits.size.as_usize();
+        let limit = self.body_limits.size;
+        let masks = self.masks.as_ref().map(Reloaded::load_full);
         let Prepared {
             otlp,
             spans,
             report,
             request_id,
+            masked,
             bytes,
             memory,
         } = if delivery.is_small() {
-            delivery.prepare(&validator, limit)?
+            delivery.prepare(&validator, masks.as_deref(), limit)?
         } else {
-            tokio::task::spawn_blocking(move || delivery.prepare(&validator, limit))
+            let masks = masks.clone();
+            tokio::task::spawn_blocking(move || delivery.prepare(&validator, masks.as_deref(), limit))
                 .await
                 .map_err(|error| WriteError::Unavailable(error.to_string()))??
         };
@@ -197,6 +205,9 @@ impl Receiver {
         }
         drop(memory);
         counts.ingested(spans, bytes);
+        if let Some(masks) = masks {
+            masks.count(&masked);
+        }
         if !report.is_empty() {
             self.drops.add(&report.rejections);
             self.losses.incomplete(sender, &report);

@@ -6,7 +6,7 @@ use common::http::{ConnectionAgeConfig, HttpConfig};
 use common::telemetry::LoggerConfig;
 use common::tenancy::TenantConfig;
 use common::tls::OtlpGrpcTlsConfig;
-use vtinsert::{InsertConfig, OtherProtocolsConfig};
+use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
 use vtselect::SelectConfig;
 use vtstorage::StorageConfig;
 use vtstorage::node::snapshots::SnapshotConfig;
@@ -37,6 +37,8 @@ pub struct SingleConfig {
     pub insert: InsertConfig,
     #[command(flatten)]
     pub other_protocols: OtherProtocolsConfig,
+    #[command(flatten)]
+    pub mask: MaskConfig,
     #[command(flatten, next_help_heading = "Storage")]
     pub storage: StorageConfig,
     #[command(flatten, next_help_heading = "Storage")]

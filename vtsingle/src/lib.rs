@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use vtinsert::{Receiver, TimeWindow};
-use vtselect::{Program, QueryApis, Storage};
+use vtselect::{Erasers, Program, QueryApis, Storage};
 use vtstorage::cluster::cluster_of;
 use vtstorage::engine::error::StorageError;
 use vtstorage::node::snapshots::{Kind, Snapshots, restore, snapshot_router};
-use vtstorage::node::{INTERNAL_REQUIRED_RIGHTS, SingleSettings, follow_disk, internal_router};
+use vtstorage::node::{INTERNAL_REQUIRED_RIGHTS, NodeEraser, SingleSettings, follow_disk, internal_router};
 use vtstorage::{Engine, StorageConfig};
 
 /// Why the process ended otherwise than by a signal.
@@ -47,6 +47,7 @@ pub enum RunError {
 pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), RunError> {
     config.storage = config.storage.noting_given(&flags);
     config.select.memory_of_others = config.insert.memory() as u64 + config.storage.storage_max_head_bytes.bytes();
+    let masks = config.mask.masks().map_err(SetupError::Io)?;
     let mut front = Front::prepare(&config, flags, metrics).await?;
     let path = &config.storage.storage_data_path;
     refuse_part_of_cluster(path).await?;
@@ -63,9 +64,12 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let addr = front.http.as_ref().and_then(|listener| listener.local_addr().ok());
     let settings = SingleSettings::new(engine.clone(), addr);
     let waiting = tokio::spawn(settings.clone().tell_of_waiting());
+    let snapshots = Arc::new(Snapshots::new(path, engine.clone(), None));
+    let eraser = NodeEraser::alone(engine.clone(), snapshots.clone()).await?;
+    let erasing = tokio::spawn(eraser.clone().follow());
     let operators = internal_router(engine.clone())
         .merge(settings.router())
-        .merge(snapshot_router(Arc::new(Snapshots::new(path, engine.clone(), None))));
+        .merge(snapshot_router(snapshots));
     let quotas = front.quotas.clone();
     let (store, future) = (engine.clone(), config.storage.future_retention.into());
     // An operator may change the retention at any time.
@@ -76,9 +80,10 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let store = engine.clone();
     let receiver = Receiver::with_window(
         config.insert.clone(),
-        move || window().around(store.now()),
+        move || store.kept_of(window().around(store.now())),
         engine.clone(),
         quotas,
+        masks,
     );
     let pool = engine.query_pool().clone();
     let (store, kept) = (engine.clone(), engine.clone());
@@ -88,6 +93,7 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     };
     let program = Program::of(&front.service, storage);
     let queries = vtselect::query_apis(&config.select, engine.clone(), pool, front.quotas.clone())
+        .with_erasure(Erasers::Here(eraser))
         .with_page(program)
         .map_err(SetupError::Io)?;
     queries.write_metrics(None).map_err(SetupError::Io)?;
@@ -108,6 +114,7 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     ready.abort();
     front.service.end().await;
     waiting.abort();
+    erasing.abort();
     let closed = engine.shutdown().await;
     // A store that cannot be written cannot be closed either: the first reason is the one to tell.
     ended?;

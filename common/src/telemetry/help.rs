@@ -37,7 +37,7 @@ pub(super) fn describe() {
     );
     describe_counter!(
         "vt_file_reloads_total",
-        "Changes of files (certificates, users, tenants, the cluster's secret) that were taken over"
+        "Changes of files (certificates, users, tenants, masks, the cluster's secret) that were taken over"
     );
     describe_counter!(
         "vt_file_reload_errors_total",

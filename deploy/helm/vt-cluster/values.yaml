@@ -61,6 +61,13 @@ auth:
   # `secretName`
   operatorSecretName: ""
 
+mask:
+  # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/privacy.md), such as `builtin = "all"`. A change restarts no
+  # pod. Default: nothing is masked
+  rules: ""
+  # -- Secret with `key`, a text of at least 16 characters. Required by rules that hash
+  hashKeySecretName: ""
+
 # -- Further objects to install, as templates
 extraObjects: []
 

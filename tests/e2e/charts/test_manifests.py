@@ -334,3 +334,27 @@ def test_storage_nodes_find_each_other_before_they_serve():
     objects = template("vt-cluster")
     assert find(objects, "Service", "vtstorage")["spec"]["publishNotReadyAddresses"] is True
     assert find(objects, "StatefulSet", "vtstorage")["spec"]["podManagementPolicy"] == "Parallel"
+
+
+@pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtinsert")])
+def test_rules_for_masking_reach_those_who_take_spans(chart, component, tmp_path):
+    rules = tmp_path / "mask.toml"
+    rules.write_bytes("\ufeffbuiltin = \"all\"\r\n[[rule]]\r\nname = 'a'\r\npattern = '{{\\d+}}'\r\n".encode())
+    objects = template(chart, None, f"--set-file=mask.rules={rules}", "--set=mask.hashKeySecretName=our-key")
+    made = find(objects, "ConfigMap", "mask")
+    kubernetes_validate.validate(made, "1.31", strict=True)
+    assert made["data"]["mask.toml"].encode() == rules.read_bytes()
+    masking = [o for o in objects if "--mask." in str(o)]
+    assert [o["metadata"]["name"].rsplit("-", 1)[1] for o in masking] == [component]
+    pod = masking[0]["spec"]["template"]["spec"]
+    volumes = {volume["name"]: volume for volume in pod["volumes"]}
+    mounted = {mount["mountPath"]: volumes.get(mount["name"]) for mount in pod["containers"][0]["volumeMounts"]}
+    flags = dict(arg.split("=", 1) for arg in pod["containers"][0]["args"])
+    assert mounted[flags["--mask.config"].removesuffix("/mask.toml")]["configMap"]["name"] == made["metadata"]["name"]
+    assert mounted[flags["--mask.hashKeyFile"].removesuffix("/key")]["secret"]["secretName"] == "our-key"
+
+
+@pytest.mark.parametrize("value", ["mask.hashKeySecretName=our-key", "mask.config=x", "mask.rule=x"])
+def test_values_that_would_mask_nothing_are_refused(value):
+    done = subprocess.run(["helm", "template", HELM / "vt-single", f"--set={value}"], capture_output=True, text=True)
+    assert done.returncode != 0 and "mask." in done.stderr, done.stderr

@@ -9,6 +9,7 @@ mod balanced;
 mod cluster_tls;
 mod little_memory;
 mod load_generator;
+mod masking;
 mod operators;
 mod ops_config;
 mod ops_grpc;

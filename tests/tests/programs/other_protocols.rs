@@ -18,7 +18,7 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 /// Sends a body to one of the server's ports; answers with status and text.
-fn post(server: &Server, listener: &str, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
+pub(crate) fn post(server: &Server, listener: &str, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
     let agent = ureq::Agent::config_builder()
         .http_status_as_error(false)
         .build()
@@ -29,7 +29,7 @@ fn post(server: &Server, listener: &str, path: &str, content_type: &str, body: &
 }
 
 /// Calls a method whose request has nothing but one field, the first: a text, or a message as bytes.
-fn call<T: Message + Default + 'static>(
+pub(crate) fn call<T: Message + Default + 'static>(
     server: &Server,
     listener: &str,
     method: &'static str,
@@ -49,7 +49,7 @@ fn call<T: Message + Default + 'static>(
     })
 }
 
-fn now_micros() -> u64 {
+pub(crate) fn now_micros() -> u64 {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .unwrap();
@@ -57,7 +57,7 @@ fn now_micros() -> u64 {
 }
 
 /// A batch of Jaeger in Thrift's binary form: a process without tags, and one span.
-fn thrift_batch(trace: i64) -> Vec<u8> {
+fn thrift_batch(trace: i64, name: &str) -> Vec<u8> {
     let number = |id: u8, number: i64| [&[10, 0, id][..], &number.to_be_bytes()].concat();
     let text = |id: u8, text: &str| [&[11, 0, id, 0, 0, 0, text.len() as u8][..], text.as_bytes()].concat();
     let process = [&[12, 0, 1][..], &text(1, "shop"), &[0]].concat();
@@ -65,7 +65,7 @@ fn thrift_batch(trace: i64) -> Vec<u8> {
         number(1, trace),
         number(2, 0),
         number(3, 7),
-        text(5, "GET /"),
+        text(5, name),
         number(8, i64::try_from(now_micros()).unwrap()),
         number(9, 10),
         vec![0],
@@ -78,8 +78,14 @@ fn thrift_batch(trace: i64) -> Vec<u8> {
 fn jaegers_thrift_is_taken_over_http() {
     let server = Options::default().flag("--jaeger.httpListenAddr=127.0.0.1:0").start();
     let send = |content_type, body: &[u8]| post(&server, "jaeger-http", "/api/traces", content_type, body);
-    assert_eq!(send("application/x-thrift", &thrift_batch(0x1a)), (202, String::new()));
-    assert_eq!(send("application/vnd.apache.thrift.binary", &thrift_batch(0x1b)).0, 202);
+    assert_eq!(
+        send("application/x-thrift", &thrift_batch(0x1a, "GET /")),
+        (202, String::new())
+    );
+    assert_eq!(
+        send("application/vnd.apache.thrift.binary", &thrift_batch(0x1b, "GET /")).0,
+        202
+    );
     for trace in ["1a", "1b"] {
         assert_eq!(spans_of(&server, trace), 1, "{trace}");
     }
@@ -136,7 +142,7 @@ fn calls_of_jaegers_and_zipkins_clients_are_answered() {
     assert_eq!(spans_of(&server, "1e"), 1);
 }
 
-fn until(server: &Server, holds: impl Fn() -> bool) {
+pub(crate) fn until(server: &Server, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
         assert!(Instant::now() < deadline, "{}", server.log());
@@ -146,9 +152,13 @@ fn until(server: &Server, holds: impl Fn() -> bool) {
 
 /// A call to an agent in Thrift's binary form.
 fn packet(trace: i64) -> Vec<u8> {
+    packet_named(trace, "GET /")
+}
+
+pub(crate) fn packet_named(trace: i64, name: &str) -> Vec<u8> {
     [
         &b"\x80\x01\0\x04\0\0\0\x09emitBatch\0\0\0\0\x0c\0\x01"[..],
-        &thrift_batch(trace),
+        &thrift_batch(trace, name),
         &[0],
     ]
     .concat()

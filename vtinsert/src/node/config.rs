@@ -2,6 +2,7 @@
 
 use crate::cluster::ReplicationConfig;
 use crate::config::InsertConfig;
+use crate::masking::MaskConfig;
 use crate::ports::OtherProtocolsConfig;
 use clap::{Args, Command};
 use common::config::{ListenAddr, Period};
@@ -41,6 +42,8 @@ pub struct InsertNodeConfig {
     pub insert: InsertConfig,
     #[command(flatten)]
     pub other_protocols: OtherProtocolsConfig,
+    #[command(flatten)]
+    pub mask: MaskConfig,
     /// Reject spans that start further in the future than this
     #[arg(
         long = "futureRetention",

@@ -26,6 +26,7 @@ use std::time::Duration;
 /// # Errors
 /// When a socket cannot be bound, a file cannot be read, or no storage node is given.
 pub async fn run(config: InsertNodeConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), SetupError> {
+    let masks = config.mask.masks()?;
     let http = bind(&config.http_listen_addr).await?;
     let grpc = bind(&config.otlp_grpc_listen_addr).await?;
     let grpc_tls = config.otlp_grpc_tls.server(&config.http.tls)?;
@@ -39,7 +40,7 @@ pub async fn run(config: InsertNodeConfig, flags: EffectiveFlags, metrics: Metri
     let tenants = config.tenants.tenants()?;
     node.service.set_tenants(tenants.clone());
     node.service.set_cross_origin(config.insert.cross_origin());
-    let receiver = Receiver::with_window(config.insert, window, sink, tenants.map(Quotas::new));
+    let receiver = Receiver::with_window(config.insert, window, sink, tenants.map(Quotas::new), masks);
     let routes = receiver.routes(node.service.lifecycle()).await;
     let needs = Needs::of(REQUIRED_RIGHTS);
     node.service.serve(http, routes.clone(), needs.clone())?;

@@ -55,6 +55,13 @@ impl LeftOut {
         self.add(self.has_room().then(|| text.to_owned()));
     }
 
+    /// Changes what is said of the first ones.
+    pub fn rewrite(&mut self, change: impl Fn(&str) -> String) {
+        for example in &mut self.examples {
+            *example = change(example);
+        }
+    }
+
     fn has_room(&self) -> bool {
         self.examples.len() < EXAMPLES
     }

@@ -10,6 +10,9 @@
 {{- if and .root.Values.auth.secretName (eq .name "vtstorage") -}}
 {{- $_ := set $secrets "operator" .root.Values.auth.operatorSecretName -}}
 {{- end -}}
+{{- if include "vt.masks" . -}}
+{{- $_ := set $secrets "mask-key" .root.Values.mask.hashKeySecretName -}}
+{{- end -}}
 {{- $found := dict -}}
 {{- range $folder, $secret := $secrets -}}
 {{- if $secret }}{{ $_ := set $found $folder $secret }}{{ end -}}
@@ -17,11 +20,20 @@
 {{- toJson $found -}}
 {{- end -}}
 
+{{/* Whether the component takes spans, and has rules for masking them */}}
+{{- define "vt.masks" -}}
+{{- if and .root.Values.mask.rules (has .name (list "server" "vtinsert")) }}true{{ end -}}
+{{- end -}}
+
+{{- define "vt.maskRulesName" -}}
+{{- include "vt.component" (dict "root" . "name" "mask") -}}
+{{- end -}}
+
 {{- define "vt.secretVolume" -}}
 {{- ternary "cluster-secret" . (eq . "cluster") -}}
 {{- end -}}
 
-{{/* The flags of any program about its listener, its users and the cluster's secret, as JSON */}}
+{{/* The flags of any program about its listener, its users, masking and the cluster's secret, as JSON */}}
 {{- define "vt.secretFlags" -}}
 {{- $secrets := include "vt.secrets" . | fromJson -}}
 {{- $flags := dict -}}
@@ -30,5 +42,7 @@
 {{- end -}}
 {{- if $secrets.auth }}{{ $_ := set $flags "auth.config" "/etc/vt/auth/auth.toml" }}{{ end -}}
 {{- if $secrets.cluster }}{{ $_ := set $flags "cluster.secretFile" "/etc/vt/cluster/secret" }}{{ end -}}
+{{- if include "vt.masks" . }}{{ $_ := set $flags "mask.config" "/etc/vt/mask/mask.toml" }}{{ end -}}
+{{- if get $secrets "mask-key" }}{{ $_ := set $flags "mask.hashKeyFile" "/etc/vt/mask-key/key" }}{{ end -}}
 {{- toJson $flags -}}
 {{- end -}}

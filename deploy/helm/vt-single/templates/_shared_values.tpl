@@ -146,6 +146,9 @@ access in VictoriaTraces' charts and otherwise here. "names" are the components 
 {{- if (.root.Values.vmauth).enabled -}}
 {{- $wrong = append $wrong "vmauth.enabled puts a proxy with users in front, which does not exist here: auth.secretName has users for all nodes" -}}
 {{- end -}}
+{{- if and .root.Values.mask.hashKeySecretName (not .root.Values.mask.rules) -}}
+{{- $wrong = append $wrong "mask.hashKeySecretName masks nothing without mask.rules" -}}
+{{- end -}}
 {{- with $wrong -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " .)) -}}
 {{- end -}}

@@ -43,6 +43,9 @@ containers */}}
 {{- range $folder, $_ := include "vt.secrets" . | fromJson -}}
 {{- $mounts = append $mounts (dict "name" (include "vt.secretVolume" $folder) "mountPath" (printf "/etc/vt/%s" $folder) "readOnly" true) -}}
 {{- end -}}
+{{- if include "vt.masks" . -}}
+{{- $mounts = append $mounts (dict "name" "mask" "mountPath" "/etc/vt/mask" "readOnly" true) -}}
+{{- end -}}
 {{- with concat $mounts (default (list) .mounts) (default (list) $values.extraVolumeMounts) -}}
 volumeMounts:
   {{- toYaml . | nindent 2 }}
@@ -62,6 +65,9 @@ volumeMounts:
 {{- end -}}
 {{- range $folder, $secret := include "vt.secrets" . | fromJson -}}
 {{- $volumes = append $volumes (dict "name" (include "vt.secretVolume" $folder) "secret" (dict "secretName" $secret)) -}}
+{{- end -}}
+{{- if include "vt.masks" . -}}
+{{- $volumes = append $volumes (dict "name" "mask" "configMap" (dict "name" (include "vt.maskRulesName" .root))) -}}
 {{- end -}}
 {{- with concat $volumes (default (list) .volumes) (default (list) $values.extraVolumes) -}}
 volumes:

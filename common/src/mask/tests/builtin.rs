@@ -1,0 +1,149 @@
+//! What the built-in rules find, and what they leave alone.
+
+use super::{ALL, rules, stored, stored_text, text};
+use proptest::prelude::*;
+use serde_json::json;
+
+fn lines(file: &str) -> impl Iterator<Item = String> {
+    let lines = file.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| line.replace('⏎', "\n"))
+}
+
+/// The name of a rule, a text, and what it becomes.
+fn secrets() -> Vec<(String, String, String)> {
+    let (mut rule, mut all) = (String::new(), Vec::new());
+    for line in lines(include_str!("secrets.txt")) {
+        if !line.contains('«') {
+            line.trim_matches(['[', ']']).clone_into(&mut rule);
+            continue;
+        }
+        let kept: Vec<&str> = line.split(['«', '»']).step_by(2).collect();
+        all.push((
+            rule.clone(),
+            line.replace(['«', '»'], ""),
+            kept.join(&format!("[masked:{rule}]")),
+        ));
+    }
+    all
+}
+
+#[test]
+fn secrets_are_found_by_all_rules_and_by_their_own() {
+    let all = rules(ALL);
+    let mut faults = Vec::new();
+    for (rule, sent, masked) in secrets() {
+        let got = [&all, &rules(&format!("builtin = \"{rule}\""))].map(|rules| stored_text(rules, &sent));
+        faults.extend(
+            got.into_iter()
+                .filter(|got| *got != masked)
+                .map(|got| (sent.clone(), got)),
+        );
+    }
+    assert_eq!(faults, []);
+}
+
+#[test]
+fn secrets_are_found_in_json_within_json() {
+    let all = rules(ALL);
+    let message = |text: &str| json!([{"arguments": json!({"text": text}).to_string()}]).to_string();
+    for (_, sent, masked) in secrets() {
+        assert_eq!(stored_text(&all, &message(&sent)), message(&masked));
+    }
+}
+
+#[test]
+fn what_only_looks_like_a_secret_stays() {
+    let all = rules(ALL);
+    let texts: Vec<String> = lines(include_str!("look_alikes.txt")).collect();
+    assert!(texts.len() >= 100);
+    let judged = texts.iter().map(|text| (text, stored_text(&all, text)));
+    assert_eq!(judged.filter(|(text, got)| *text != got).collect::<Vec<_>>(), []);
+}
+
+/// Of ten numbers in a row, one has the check digit of a card.
+#[test]
+fn times_and_generated_ids_stay_whatever_their_last_digit() {
+    let all = rules(ALL);
+    let times = [1_797_932_119_490_u64, 1_797_932_119_497_100, 1_797_932_119_497_108_730];
+    let ids = [
+        411_111_111_111_111_110,
+        4_111_111_111_111_111_110,
+        55_000_000_000_000_000,
+    ];
+    for number in times.into_iter().chain(ids).flat_map(|first| first..first + 10) {
+        assert_eq!(stored_text(&all, &number.to_string()), number.to_string());
+    }
+}
+
+/// The bytes around a text in protobuf are digits and letters at times, and the search for digits takes strides.
+#[test]
+fn a_secret_is_found_at_any_length_and_place() {
+    let all = rules(ALL);
+    for length in 0..130 {
+        let filler = "_".repeat(length);
+        let attributes = |card: &str| vec![text(&format!("card{filler}"), &format!("{card} {filler}"))];
+        let sent = attributes("4222222222222");
+        assert_eq!(stored(&all, sent), attributes("[masked:card_number]"));
+        let sent = format!("30569309025904;{filler}");
+        assert_eq!(stored_text(&all, &sent), format!("[masked:card_number];{filler}"));
+    }
+}
+
+#[test]
+fn one_address_or_card_has_one_hash() {
+    let hashing =
+        rules("[[rule]]\nbuiltin = 'email'\naction = 'hash'\n[[rule]]\nbuiltin = 'card_number'\naction = 'hash'");
+    let hash = |text| stored_text(&hashing, text);
+    // printf ann@example.com | openssl dgst -sha256 -hmac 'a key for the tests'
+    assert_eq!(hash("ann@example.com"), "[hashed:d7ab2e3b4cf565a2]");
+    assert_eq!(hash("Ann%40Example.com"), hash("ann@example.com"));
+    assert_eq!(hash("4111 1111 1111 1111"), hash("4111111111111111"));
+    assert_ne!(hash("4242424242424242"), hash("4111111111111111"));
+}
+
+const PIECES: &[&str] = &[
+    "@",
+    "%40",
+    "ann",
+    "example.com",
+    ".",
+    "://",
+    ":",
+    "/",
+    "\\",
+    "\"",
+    "\n",
+    "é",
+    "😀",
+    " ",
+    "4111",
+    "1111",
+    "4111111111111111",
+    "Bearer ",
+    "password=",
+    "'",
+    "-----BEGIN PRIVATE KEY-----",
+    "bm90IGEga2V5LCBvbmx5",
+    "[",
+    "{",
+    "\\u00",
+    "%2",
+    "eyJ",
+];
+
+proptest! {
+    #[test]
+    fn json_stays_json_and_may_be_cut_anywhere(
+        pieces in prop::collection::vec(prop::sample::select(PIECES), 0..12),
+        cut: prop::sample::Index,
+    ) {
+        thread_local!(static RULES: super::Rules = rules(&format!("{ALL}[[rule]]\nname = 'words'\npattern = 'n\\S+'")));
+        let judged = |text: &str| RULES.with(|rules| rules.attribute("a", text).unwrap());
+        let text = pieces.concat();
+        let sent = json!({"a": [text, 4_111_111_111_111_111_u64], "b": text}).to_string();
+        let masked: serde_json::Value = serde_json::from_str(&judged(&sent)).unwrap();
+        prop_assert_eq!(masked, json!({"a": [judged(&text), "[masked:card_number]"], "b": judged(&text)}));
+        let start = &sent[..sent.floor_char_boundary(cut.index(sent.len()))];
+        prop_assert!(!judged(start).contains(",4111111111111111]"));
+    }
+}

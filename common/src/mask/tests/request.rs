@@ -1,0 +1,213 @@
+//! Where in a request rules hold, and what their actions do.
+
+use super::{ALL, pair, rules, stored, stored_text, text};
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value::Value,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status, TracesData, span};
+use prost::Message;
+
+fn map(key: &str, values: Vec<KeyValue>) -> KeyValue {
+    pair(key, Value::KvlistValue(KeyValueList { values }))
+}
+
+fn array(key: &str, texts: &[&str]) -> KeyValue {
+    let values: Vec<AnyValue> = texts.iter().filter_map(|it| text("", it).value).collect();
+    pair(key, Value::ArrayValue(ArrayValue { values }))
+}
+
+/// A request that has a text at all 39 places where one can be, and in the ids what looks like a secret.
+fn everywhere(it: &str) -> Vec<u8> {
+    let own = || it.to_owned();
+    let attributes = || {
+        let nested = map("m", vec![text(it, "x"), array("l", &["x", it])]);
+        let bytes = pair("b", Value::BytesValue(it.into()));
+        vec![text("t", it), nested, bytes, text("u", &format!("to {it} and {it}"))]
+    };
+    let span = Span {
+        trace_id: b"4111111111111111".to_vec(),
+        span_id: b"a@ab.com".to_vec(),
+        name: own(),
+        kind: 2,
+        trace_state: own(),
+        attributes: attributes(),
+        events: vec![span::Event {
+            name: own(),
+            attributes: attributes(),
+            ..span::Event::default()
+        }],
+        links: vec![span::Link {
+            trace_state: own(),
+            attributes: attributes(),
+            ..span::Link::default()
+        }],
+        status: Some(Status {
+            message: own(),
+            code: 2,
+        }),
+        ..Span::default()
+    };
+    let scope = InstrumentationScope {
+        name: own(),
+        version: own(),
+        attributes: attributes(),
+        ..InstrumentationScope::default()
+    };
+    let resource_spans = vec![ResourceSpans {
+        resource: Some(Resource {
+            attributes: attributes(),
+            ..Resource::default()
+        }),
+        scope_spans: vec![ScopeSpans {
+            scope: Some(scope),
+            spans: vec![Span::default(), span, Span::default()],
+            schema_url: own(),
+        }],
+        schema_url: own(),
+    }];
+    TracesData { resource_spans }.encode_to_vec()
+}
+
+#[test]
+fn every_text_is_masked_and_counted_also_when_it_is_remembered() {
+    let long = format!("{}@example.com", "a".repeat(60));
+    for (name, sent) in [("email", long.as_str()), ("card_number", "4111111111111111")] {
+        let rules = rules(&format!("builtin = '{name}'"));
+        for _ in 0..2 {
+            let (masked, tally) = rules.request(&everywhere(sent));
+            assert_eq!(masked, Some(everywhere(&format!("[masked:{name}]"))));
+            assert_eq!(tally.iter().collect::<Vec<_>>(), [(0, 39)]);
+        }
+    }
+}
+
+#[test]
+fn a_request_without_secrets_is_not_copied() {
+    for file in [ALL, "[[rule]]\nname = 'pin'\npattern = 'pin \\d+'"] {
+        assert_eq!(rules(file).request(&everywhere("pkg@1.2.3")).0, None);
+    }
+}
+
+#[test]
+fn an_unknown_field_with_a_secret_is_left_out() {
+    let clean = everywhere("x");
+    let sent = [clean.as_slice(), b"\x7a\x0fann@example.com"].concat();
+    assert_eq!(rules(ALL).request(&sent).0, Some(clean));
+}
+
+#[test]
+fn attributes_are_dropped_or_replaced_by_their_keys_at_any_depth() {
+    let rules = rules(
+        "[[rule]]\nname = 'gone'\nattributes = ['*.cookie', 'pin']\naction = 'drop'\n\
+         [[rule]]\nname = 'user'\nattributes = 'user.*'\nexcept = 'user.role'",
+    );
+    let masked = "[masked:user]";
+    let sent = vec![
+        array("header.Cookie", &["a=b"]),
+        pair("pin", Value::IntValue(1234)),
+        pair("user.age", Value::IntValue(7)),
+        array("user.names", &["Ann", "Lee"]),
+        map(
+            "user",
+            vec![text("name", "Ann"), text("role", "admin"), text("pin", "1")],
+        ),
+        text("body", r#"{"pin": 1234, "pins": [1, {"pin": "1"}]}"#),
+        text("cut", r#"{"a": "b", "pin": "12"#),
+        text("user.profile", r#"{"name": "Ann"}"#),
+    ];
+    let expected = vec![
+        text("user.age", masked),
+        array("user.names", &[masked, masked]),
+        map("user", vec![text("name", masked), text("role", "admin")]),
+        text("body", r#"{"pin": null, "pins": [1, {"pin": null}]}"#),
+        text("cut", r#"{"a": "b", "pin": null"#),
+        text("user.profile", r#""[masked:user]""#),
+    ];
+    assert_eq!(stored(&rules, sent), expected);
+}
+
+#[test]
+fn a_pattern_replaces_what_it_finds_or_drops_the_attribute() {
+    let rules = rules(
+        r#"rule = [
+            {name = "pin", pattern = 'pin (?<secret>\d+)', attributes = "a"},
+            {name = "code", pattern = '\d-\w+'},
+            {name = "tax", pattern = '"tax":\s*"\d+"'},
+            {name = "gone", pattern = 'classified', action = "drop"},
+        ]"#,
+    );
+    assert_eq!(
+        stored_text(&rules, "pin 12, pin 3"),
+        "pin [masked:pin], pin [masked:pin]"
+    );
+    assert_eq!(stored_text(&rules, "pin 12-ab."), "pin [masked:pin].");
+    assert_eq!(
+        stored_text(&rules, r#"{"tax": "12", "b": "3"}"#),
+        r#"{"tax": "[masked:tax]", "b": "3"}"#
+    );
+    assert_eq!(stored_text(&rules, &"1-a ".repeat(100)), "[masked:code]");
+    let sent = vec![text("b", "pin 12"), array("c", &["x", "classified"])];
+    assert_eq!(stored(&rules, sent), [text("b", "pin 12")]);
+}
+
+#[test]
+fn a_remembered_verdict_holds_only_where_the_same_rules_do() {
+    let rules = rules("[[rule]]\nbuiltin = 'email'\nexcept = 'owner'");
+    let long = |it: &str| format!("{it}{}", " ".repeat(64));
+    let sent = ["owner", "user"].map(|key| text(key, &long("ann@example.com")));
+    let expected = [sent[0].clone(), text("user", &long("[masked:email]"))];
+    assert_eq!(stored(&rules, sent.to_vec()), expected);
+}
+
+#[test]
+fn a_number_is_a_card_only_under_a_key_that_says_so() {
+    let number = |key| pair(key, Value::IntValue(4_111_111_111_111_111));
+    let expected = [number("bytes"), text("payment.card", "[masked:card_number]")];
+    assert_eq!(
+        stored(&rules(ALL), vec![number("bytes"), number("payment.card")]),
+        expected
+    );
+}
+
+#[test]
+fn names_of_spans_are_taken_whole_only_by_a_rule_that_spells_them_out() {
+    let changed = |attributes: &str| {
+        let rules = rules(&format!(
+            "[[rule]]\nname = 'a'\naction = 'drop'\nattributes = '{attributes}'"
+        ));
+        let changes = rules.changes(&everywhere("x")).into_iter();
+        changes
+            .map(|change| format!("{} {:?}", change.name, change.after))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(changed("*name"), [""; 0]);
+    assert_eq!(changed("span:name"), ["span:name Some(\"[masked:a]\")"]);
+}
+
+#[test]
+fn json_keeps_all_bytes_but_those_of_changed_values() {
+    let all = rules(ALL);
+    for (sent, masked) in [
+        (
+            r#" {"a" : "\u00e9", "b":[1.50, "\u003cann\u0040example.com\u003e"]} "#,
+            r#" {"a" : "\u00e9", "b":[1.50, "<[masked:email]>"]} "#,
+        ),
+        (r#"{"ann@example.com": true}"#, r#"{"[masked:email]": true}"#),
+        (
+            r#"["{\"pan\":4111111111111111}"]"#,
+            r#"["{\"pan\":\"[masked:card_number]\"}"]"#,
+        ),
+        (
+            r#"{"Authorization":"Bearer abc"}"#,
+            r#"{"Authorization":"Bearer [masked:bearer_token]"}"#,
+        ),
+        (r#"["\ud83d\nann@example.com"]"#, "[\"\u{fffd}\\n[masked:email]\"]"),
+        (r#"["a\nann@example.com \u00"#, r#"["a\n[masked:email] "#),
+        ("[INFO] Bearer a1b2c3d4", "[INFO] Bearer [masked:bearer_token]"),
+    ] {
+        assert_eq!(stored_text(&all, sent), masked);
+    }
+    let deep = |it: &str| format!("{}\"{it}\"{}", "[".repeat(9_999), "]".repeat(9_999));
+    assert_eq!(stored_text(&all, &deep("ann@example.com")), deep("[masked:email]"));
+}
