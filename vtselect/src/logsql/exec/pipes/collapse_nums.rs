@@ -39,7 +39,7 @@ impl Transform for CollapseNums {
 const NUMBER: &str = "<N>";
 
 /// The text with `<N>` in place of decimal and hexadecimal numbers.
-pub(super) fn collapsed(text: &str) -> Cow<'_, str> {
+pub(crate) fn collapsed(text: &str) -> Cow<'_, str> {
     let mut out = String::new();
     let mut copied = 0;
     let mut at = 0;
@@ -50,7 +50,8 @@ pub(super) fn collapsed(text: &str) -> Cow<'_, str> {
             .position(|b| !b.is_ascii_hexdigit())
             .unwrap_or(digits.len());
         at = start + length;
-        if is_number(digits.get(..length).unwrap_or(""), text.get(at..).unwrap_or("")) {
+        let (head, tail) = (text.get(..start).unwrap_or(""), text.get(at..).unwrap_or(""));
+        if is_number(head, digits.get(..length).unwrap_or(""), tail) {
             out.push_str(text.get(copied..start).unwrap_or(""));
             out.push_str(NUMBER);
             copied = at;
@@ -76,15 +77,39 @@ fn number_start(text: &str, from: usize) -> Option<usize> {
     None
 }
 
-/// Whether the digits, with this text after them, are a number: not a part of a word, and long enough if hexadecimal,
-/// since `be`, `add` and `face1` may be words.
-fn is_number(digits: &str, tail: &str) -> bool {
-    let ends = tail
-        .bytes()
-        .next()
-        .is_none_or(|b| !is_word_byte(b) || b"_TZsmhun".contains(&b));
-    let decimal = digits.bytes().all(|b| b.is_ascii_digit());
-    ends && (decimal || digits.len() >= 4 && digits.len().is_multiple_of(2))
+/// Whether the digits between these texts are a number. Letters from `a` to `f` also make words and parts of words, such as `dead`,
+/// `exceeded` and `sha256`: it takes more for them to be one.
+fn is_number(head: &str, digits: &str, tail: &str) -> bool {
+    let after = tail.bytes().next();
+    if digits.bytes().all(|b| b.is_ascii_digit()) {
+        return after.is_none_or(|b| !is_word_byte(b) || b"_TZsmhun".contains(&b));
+    }
+    if digits.len() < SHORTEST_HEX || !digits.len().is_multiple_of(2) || after.is_some_and(|b| b.is_ascii_alphabetic())
+    {
+        return false;
+    }
+    if head.ends_with("0x") || head.ends_with("0X") {
+        return true;
+    }
+    if head.ends_with(|c: char| c.is_ascii_alphabetic()) {
+        return digits.starts_with(|c: char| c.is_ascii_digit());
+    }
+    digits.len() >= LONGER_THAN_WORDS || digits.bytes().any(|b| b.is_ascii_digit()) || is_between_numbers(head, tail)
+}
+
+/// `be`, `add` and `a1` are none.
+const SHORTEST_HEX: usize = 4;
+/// Words of these letters end with `decade` and `defaced`.
+const LONGER_THAN_WORDS: usize = 8;
+
+/// As a part of a UUID is, which has letters only in one of 25 of them.
+fn is_between_numbers(head: &str, tail: &str) -> bool {
+    let is_hex = |part: Option<&str>| {
+        part.is_some_and(|part| part.len() >= SHORTEST_HEX && part.bytes().all(|b| b.is_ascii_hexdigit()))
+    };
+    let parts_words = |c: char| !c.is_ascii_alphanumeric();
+    is_hex(head.strip_suffix('-').and_then(|head| head.rsplit(parts_words).next()))
+        && is_hex(tail.strip_prefix('-').and_then(|tail| tail.split(parts_words).next()))
 }
 
 /// Bytes of characters beyond ASCII do not belong to words here.

@@ -387,6 +387,10 @@ fn texts_of_any_script_are_taken_apart() {
             "be add face1 v1 12ms a12 x0ff1 1é",
             "be add face1 v<N> <N>ms a12 x<N> <N>é",
         ),
+        ("2edfed59-dead-4073-beef-28d321ca71a7", "<UUID>"),
+        ("0xdead ffffffff 5f3a id_c0de", "0x<N> <N> <N> id_<N>"),
+        ("dead feed exceeded a decade", "dead feed exceeded a decade"),
+        ("sha256 12fast faces the-dead-end", "sha256 12fast faces the-dead-end"),
         ("<N>:<N>:<N>.<N>:<N>:<N>", "<TIME>:<N>:<N>"),
     ] {
         assert_eq!(message("collapse_nums prettify", text), expected);
