@@ -4,8 +4,8 @@ use crate::contract::{QueryContext, QueryError};
 use crate::ids::SpanId;
 use crate::query::eval::first_value;
 use crate::query::graph::{
-    ADDRESS, Call, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER, Side, USER,
-    links_of_messages, separate_sides,
+    ADDRESS, Call, Connection, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER,
+    Side, USER, links_of_messages, separate_sides, waited,
 };
 use crate::query::{Column, GroupKey, Groups, KeyValue};
 use crate::span::{Span, SpanKind, StatusCode, Trace};
@@ -20,7 +20,11 @@ pub(super) fn add_calls(
 ) -> Result<(), QueryError> {
     context.check()?;
     let mut names = Names(vec![Vec::new()]);
-    let mut nodes: Vec<Node> = trace.spans.iter().map(|span| node(span, trace, &mut names)).collect();
+    let mut nodes: Vec<Node> = trace
+        .spans
+        .iter()
+        .map(|span| node(query, span, trace, &mut names))
+        .collect();
     let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
     separate_sides(&mut nodes, &ids);
     Pairing::default().each_call(&nodes, |call| {
@@ -45,7 +49,7 @@ impl Names {
     }
 }
 
-fn node(span: &Span, trace: &Trace, names: &mut Names) -> Node {
+fn node(query: &GraphQuery, span: &Span, trace: &Trace, names: &mut Names) -> Node {
     let service = GroupKey {
         column: Column::service(),
         bucket: None,
@@ -53,6 +57,10 @@ fn node(span: &Span, trace: &Trace, names: &mut Names) -> Node {
     let mut key = Vec::new();
     service.write_of(span, &mut key);
     let (peer, is_database) = peer(span);
+    let may_have_address = query.names_by_address() && span.kind == SpanKind::CLIENT && peer.is_none();
+    let address = named(&Column::span(SERVER), span).filter(|_| may_have_address);
+    let is_by_address = address.is_some();
+    let peer = peer.or(address.map(|(key, _)| key));
     let parent = span
         .parent_span_id
         .map(|id| trace.spans.iter().position(|s| s.span_id == id));
@@ -66,24 +74,27 @@ fn node(span: &Span, trace: &Trace, names: &mut Names) -> Node {
         service: names.number(key),
         peer: peer.map_or(0, |peer| names.number(peer)),
         is_database,
+        is_by_address,
         links: u16::try_from(links_of_messages(span).count()).unwrap_or(u16::MAX),
     }
 }
 
+/// The value of a column as a part of a key, and as a text, if it names somebody.
+fn named(column: &Column, span: &Span) -> Option<(Vec<u8>, String)> {
+    let value = first_value(column, span)?.to_value();
+    let mut text = String::new();
+    let value = KeyValue::of(column, &value, &mut text);
+    let mut key = Vec::new();
+    value.write(&mut key);
+    (!matches!(value, KeyValue::Nothing | KeyValue::Text(""))).then_some((key, value.text().into_owned()))
+}
+
 /// The name of what a span calls, or of what calls it, as a part of a key; and whether that is a database.
 fn peer(span: &Span) -> (Option<Vec<u8>>, bool) {
-    let named = |column: Column| {
-        let value = first_value(&column, span)?.to_value();
-        let mut text = String::new();
-        let value = KeyValue::of(&column, &value, &mut text);
-        let mut key = Vec::new();
-        value.write(&mut key);
-        (!matches!(value, KeyValue::Nothing | KeyValue::Text(""))).then_some((key, value.text().into_owned()))
-    };
-    let own = |key: &str| named(Column::span(key));
+    let own = |key: &str| named(&Column::span(key), span);
     let database = |keys: &[&str]| {
         let mut keys = keys.iter();
-        keys.find_map(|key| named(Column::resource(*key)).or_else(|| own(key)))
+        keys.find_map(|key| named(&Column::resource(*key), span).or_else(|| own(key)))
     };
     let address = || {
         let (key, address) = own(ADDRESS)?;
@@ -140,13 +151,20 @@ fn add(query: &GraphQuery, call: &Call, trace: &Trace, nodes: &[Node], names: &N
         }
     }
     let group = groups.place(&key, &query.new_states());
-    let duration = |span: Option<&Span>| span.map(|span| i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX));
-    let server_time = duration(server.or(client)).unwrap_or_default();
-    let mut spans = [client, server].into_iter().flatten();
-    let measured = Measured {
+    query.add_call(groups, group, measured(call, client, server), 1);
+}
+
+fn measured(call: &Call, client: Option<&Span>, server: Option<&Span>) -> Measured {
+    let duration = |span: &Span| i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX);
+    let server_time = server.or(client).map(duration).unwrap_or_default();
+    let timed = client.filter(|_| call.is_timed);
+    let message = client.zip(server).filter(|_| call.connection == Connection::Messaging);
+    let mut spans = [timed, server].into_iter().flatten();
+    Measured {
         failed: spans.any(|span| span.status_code == StatusCode::ERROR),
-        client_time: duration(client.filter(|_| call.is_timed)).unwrap_or(server_time),
+        client_time: timed.map_or(server_time, duration),
         server_time,
-    };
-    query.add_call(groups, group, measured, 1);
+        wait: message.map(|(sender, consumer)| waited(sender.start, duration(sender), consumer.start)),
+        is_answered: server.is_some(),
+    }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// A plan as a node is asked that knows the schema.
 pub fn encode_plan(plan: &Plan, schema: Schema) -> Result<Vec<u8>, WireError> {
     match schema {
-        Schema::V1 | Schema::V2 => encode(plan),
+        Schema::V1 | Schema::V2 | Schema::V3 => encode(plan),
     }
 }
 
@@ -23,7 +23,7 @@ pub fn encode_plan(plan: &Plan, schema: Schema) -> Result<Vec<u8>, WireError> {
 /// For bytes that are no plan, regular expressions that do not compile included.
 pub fn decode_plan(bytes: &[u8], schema: Schema) -> Result<Plan, WireError> {
     match schema {
-        Schema::V1 | Schema::V2 => decode(bytes),
+        Schema::V1 | Schema::V2 | Schema::V3 => decode(bytes),
     }
 }
 
@@ -31,7 +31,7 @@ pub fn decode_plan(bytes: &[u8], schema: Schema) -> Result<Plan, WireError> {
 pub fn encode_answer(answer: &Answer, schema: Schema) -> Result<Vec<u8>, WireError> {
     match (schema, answer) {
         (Schema::V1, Answer::Groups { groups, stats }) => encode(&groups_v1::sent(groups, stats)),
-        (Schema::V1 | Schema::V2, answer) => encode(answer),
+        (Schema::V1 | Schema::V2 | Schema::V3, answer) => encode(answer),
     }
 }
 
@@ -42,7 +42,7 @@ pub fn encode_answer(answer: &Answer, schema: Schema) -> Result<Vec<u8>, WireErr
 pub fn decode_answer(bytes: &[u8], schema: Schema) -> Result<Answer, WireError> {
     match (schema, bytes.split_first()) {
         (Schema::V1, Some((&GROUPS, fields))) => groups_v1::received(decode(fields)?),
-        (Schema::V1 | Schema::V2, _) => decode(bytes),
+        (Schema::V1 | Schema::V2 | Schema::V3, _) => decode(bytes),
     }
 }
 

@@ -13,11 +13,13 @@ pub enum Schema {
     /// With expressions, typed comparisons, conditions on whole traces and summaries of traces, differences of spans; groups have
     /// typed keys and lie in one piece
     V2 = 2,
+    /// With waits of messages, calls that only an address names, and differences over time
+    V3 = 3,
 }
 
 impl Schema {
     /// Those that this program reads and writes, oldest first.
-    const ALL: [Self; 2] = [Self::V1, Self::V2];
+    const ALL: [Self; 3] = [Self::V1, Self::V2, Self::V3];
 
     pub fn number(self) -> u32 {
         self as u32
@@ -57,7 +59,9 @@ impl Schema {
             | Shape::Rows(_)
             | Shape::Columns
             | Shape::Ranking { .. } => Self::V1,
+            Shape::ServiceGraph(query) if query.has_waits() || query.names_by_address() => Self::V3,
             Shape::ServiceGraph(_) => Self::V2,
+            Shape::DifferencesOverTime(..) => Self::V3,
             Shape::Aggregate(query) => {
                 let conditions = query
                     .functions
@@ -91,7 +95,7 @@ mod tests {
         let agreed = |offered: &[u32]| Schema::for_plan(&plan, offered);
         assert_eq!(agreed(&[1]), Some(Schema::V1));
         // A later release still knows the last schema of this one.
-        assert_eq!(agreed(&[1, 2, 3]), Some(Schema::V2));
+        assert_eq!(agreed(&[1, 2, 3, 4]), Some(Schema::V3));
         assert_eq!((agreed(&[]), agreed(&[7, 8])), (None, None));
         assert_eq!(agreed(&Schema::offered()), Schema::ALL.last().copied());
         assert_eq!((Schema::of(1), Schema::of(0)), (Some(Schema::V1), None));

@@ -15,6 +15,7 @@ mod concurrency;
 mod dedup;
 mod differential;
 mod limits;
+mod map;
 mod messages;
 mod mixture;
 mod pages;
@@ -85,6 +86,9 @@ const CASES: &[Case] = &cases![
     catalogue::attribute_names_by_level,
     calls::parents_call_children,
     calls::the_service_graph,
+    map::failures_are_those_of_the_call,
+    map::addresses_name_what_records_no_spans,
+    map::messages_wait,
     calls::edges_over_batches_and_ranges,
     messages::all_apis_know_messages_by_links,
     pages::have_each_span_and_trace_once,

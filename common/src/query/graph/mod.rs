@@ -13,20 +13,23 @@ mod edge;
 mod links;
 mod pairing;
 mod peer;
+mod service_edge;
 mod shared_ids;
 #[cfg(test)]
 mod tests;
 
 use super::rows::check_column;
 use super::states::{Count, Quantile, State, StateMut, Sum};
-use super::{GroupKey, Groups, KeyValue};
+use super::{Column, GroupKey, Groups, KeyValue};
 use crate::contract::QueryError;
+use crate::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 
-pub use edge::{Edge, ServiceEdge};
+pub use edge::Edge;
 pub use links::{OPERATIONS, RECEIVE, links_of_messages, may_have_links_of_messages};
 pub use pairing::{Call, Node, Pairing, Parent};
-pub use peer::{ADDRESS, DATABASE, NAMESPACE, PEERS, PORT, SERVER};
+pub use peer::{ADDRESS, DATABASE, NAMESPACE, PEERS, PORT, SERVER, SERVER_PORT};
+pub use service_edge::{OTHER_ADDRESSES, ServiceEdge};
 pub use shared_ids::{SharedIds, separate_sides};
 
 /// Groups calls by their services, and computes states for each group.
@@ -60,7 +63,8 @@ pub enum Side {
 pub enum CallFunction {
     /// Their number. `Count`
     Calls,
-    /// The number of those with an error on either side. `Count`
+    /// The number of those with an error on either side. A caller's span counts only if it is that of the call: one that does more
+    /// fails for other reasons, too. `Count`
     Failed,
     /// All times together. `Sum`
     Time(Side),
@@ -68,6 +72,11 @@ pub enum CallFunction {
     Times(Side),
     /// The number of those that took no longer. `Count`
     Within { side: Side, nanos: u64 },
+    /// How long messages [`waited`], for quantiles. Other calls have no such time. `Quantile`
+    Waits,
+    /// The number of those that only the caller recorded. Calls that nothing but an address names are in the graph only where this is
+    /// asked for: a service may call any number of addresses, and each would be a series of metrics. `Count`
+    Unanswered,
 }
 
 /// What kind of call it is; a group's key has the number.
@@ -93,6 +102,17 @@ pub struct Measured {
     pub failed: bool,
     pub client_time: i64,
     pub server_time: i64,
+    /// Of a message
+    pub wait: Option<i64>,
+    /// What was called recorded a span
+    pub is_answered: bool,
+}
+
+/// The nanoseconds from the end of the span that sent a message to the start of the one that took it. It is 0 if that began earlier, as
+/// it does where the sender waits for the broker's receipt, or where clocks differ.
+pub fn waited(sender_start: UnixNanos, sender_duration: i64, consumer_start: UnixNanos) -> i64 {
+    let sent = sender_start.0.saturating_add(sender_duration.cast_unsigned());
+    i64::try_from(consumer_start.0.saturating_sub(sent)).unwrap_or(i64::MAX)
 }
 
 impl Measured {
@@ -131,7 +151,7 @@ pub const USER: &str = "user";
 const NAMES: usize = 3;
 
 impl GraphQuery {
-    /// What [`ServiceEdge`] tells.
+    /// What [`ServiceEdge`] tells, without waits and addresses.
     pub fn summary() -> Self {
         Self {
             by: Vec::new(),
@@ -141,6 +161,33 @@ impl GraphQuery {
                 CallFunction::Times(Side::Server),
             ],
         }
+    }
+
+    /// All that [`ServiceEdge`] tells.
+    pub fn details() -> Self {
+        let of_client = |key| CallKey {
+            of: Side::Client,
+            key: GroupKey {
+                column: Column::span(key),
+                bucket: None,
+            },
+        };
+        let mut functions = Self::summary().functions;
+        functions.extend([CallFunction::Waits, CallFunction::Unanswered]);
+        Self {
+            by: [SERVER, SERVER_PORT].map(of_client).into(),
+            functions,
+        }
+    }
+
+    /// Whether an address is enough to name whom a client calls.
+    pub fn names_by_address(&self) -> bool {
+        self.functions.contains(&CallFunction::Unanswered)
+    }
+
+    /// Whether it takes the starts of spans to answer.
+    pub fn has_waits(&self) -> bool {
+        self.functions.contains(&CallFunction::Waits)
     }
 
     /// The groups of no calls.
@@ -169,6 +216,12 @@ impl GraphQuery {
                 (CallFunction::Times(side), Some(StateMut::Quantile(all))) => {
                     (0..times).for_each(|_| all.update_i64(call.time(side)));
                 }
+                (CallFunction::Waits, Some(StateMut::Quantile(all))) => {
+                    (0..times)
+                        .filter_map(|_| call.wait)
+                        .for_each(|wait| all.update_i64(wait));
+                }
+                (CallFunction::Unanswered, Some(StateMut::Count(count))) if !call.is_answered => count.add(times),
                 _ => {}
             }
         }
@@ -183,9 +236,9 @@ impl GraphQuery {
 impl CallFunction {
     fn new_state(self) -> State {
         match self {
-            Self::Calls | Self::Failed | Self::Within { .. } => Count::default().into(),
+            Self::Calls | Self::Failed | Self::Within { .. } | Self::Unanswered => Count::default().into(),
             Self::Time(_) => Sum::default().into(),
-            Self::Times(_) => Quantile::default().into(),
+            Self::Times(_) | Self::Waits => Quantile::default().into(),
         }
     }
 }

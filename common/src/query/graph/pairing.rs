@@ -7,7 +7,8 @@
 //!   that has the id of its client's span may send what it did before it tells that.
 //! - A span that makes calls and names a **database** is a call by itself.
 //! - A root that is called was called **from outside**. A span that makes calls, names whom it calls, and has called no span of the
-//!   trace calls something **outside**.
+//!   trace calls something **outside**. Libraries wrap each other, and each names the address: so a span that has no other name for whom
+//!   it calls is no call where the next one below it makes calls, too, or the one above it calls a database.
 //! - Each **link** that names a message is told as it is. A consumer at the root of a trace in which its service has such links was not
 //!   called from outside: it may be the poll, with a span for each message below it.
 
@@ -41,6 +42,8 @@ pub struct Node {
     pub peer: u32,
     /// It makes calls, and names a database
     pub is_database: bool,
+    /// Its peer is no more than an address
+    pub is_by_address: bool,
     /// How many of its links name messages ([`super::links_of_messages`])
     pub links: u16,
 }
@@ -113,9 +116,25 @@ impl Pairing {
         if !names_callees {
             return;
         }
+        self.leave_out_wrappers(trace);
         for ((place, node), answered) in (0..).zip(trace).zip(&self.answered) {
             if node.makes_calls() && node.peer != 0 && !node.is_database && !answered {
                 found(alone(Connection::ToOutside, place));
+            }
+        }
+    }
+
+    /// Takes spans that are named by an address for answered where another span stands for their call.
+    fn leave_out_wrappers(&mut self, trace: &[Node]) {
+        for (place, node) in trace.iter().enumerate().filter(|(_, node)| node.makes_calls()) {
+            let Parent::At(above) = node.parent else { continue };
+            let left_out = match trace.get(above as usize) {
+                Some(parent) if parent.is_database && node.is_by_address => place,
+                Some(parent) if parent.is_by_address => above as usize,
+                _ => continue,
+            };
+            if let Some(answered) = self.answered.get_mut(left_out) {
+                *answered = true;
             }
         }
     }

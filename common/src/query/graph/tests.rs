@@ -31,6 +31,7 @@ fn nodes() -> impl Strategy<Value = Vec<Node>> {
         kind,
         service,
         peer,
+        is_by_address: false,
         is_database: is_database && peer != 0 && [SpanKind::CLIENT, SpanKind::PRODUCER].contains(&kind),
     });
     vec(node, 12)

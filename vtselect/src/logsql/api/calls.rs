@@ -3,13 +3,16 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use common::contract::QueryError;
 use common::query::graph::{Connection, GraphQuery, ServiceEdge};
 use common::query::{Answer, Shape};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::super::ast::Query;
 use super::super::exec::ExecError;
+use super::super::run::Engine;
 use super::LogsqlApi;
 use super::arguments::Call;
 use super::error::{ApiError, ErrorForm};
@@ -34,6 +37,21 @@ struct Called<'e> {
     /// Nanoseconds, as the called service took them
     p50: f64,
     p95: f64,
+    /// Nanoseconds that messages waited
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wait_p50: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wait_p95: Option<f64>,
+    /// Calls of a service that it did not record
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unanswered: Option<Unanswered<'e>>,
+}
+
+#[derive(Serialize)]
+struct Unanswered<'e> {
+    calls: u64,
+    /// Where most of them went
+    address: &'e str,
 }
 
 /// `GET /select/logsql/calls?query=…&service=…&depth=…`, with `start` and `end` as everywhere. Without a service: all calls; with one, those that lead
@@ -57,11 +75,11 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         }
     };
     api.answer(&call, None, move |engine, query| {
-        let (answer, _account) = engine.answer(query, Shape::ServiceGraph(GraphQuery::summary()))?;
-        let mut edges = match &answer {
-            Answer::Groups { groups, .. } => ServiceEdge::all(groups),
-            _ => Vec::new(),
-        };
+        let mut edges = match edges(engine, query, GraphQuery::details()) {
+            // Storage nodes of an earlier release know neither waits nor addresses. What else is invalid is refused once more.
+            Err(ExecError::Source(QueryError::Invalid(_))) => edges(engine, query, GraphQuery::summary()),
+            found => found,
+        }?;
         if let Some(service) = &service {
             let ends: Vec<(&str, &str)> = edges.iter().map(|edge| (&*edge.client, &*edge.server)).collect();
             let near = near(&ends, service, depth);
@@ -72,6 +90,14 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         serde_json::to_string(&Calls { calls }).map_err(|error| ExecError::Invalid(error.to_string()))
     })
     .await
+}
+
+fn edges(engine: &Engine, query: &Query, what: GraphQuery) -> Result<Vec<ServiceEdge>, ExecError> {
+    let (answer, _account) = engine.answer(query, Shape::ServiceGraph(what))?;
+    Ok(match &answer {
+        Answer::Groups { groups, .. } => ServiceEdge::all(groups),
+        _ => Vec::new(),
+    })
 }
 
 /// Which calls, each from a service to another, lead to `service` or from it in so many steps.
@@ -113,6 +139,12 @@ impl<'e> Called<'e> {
             failed: edge.failed,
             p50: edge.time_at(0.5),
             p95: edge.time_at(0.95),
+            wait_p50: edge.wait_at(0.5),
+            wait_p95: edge.wait_at(0.95),
+            unanswered: edge.address.as_deref().map(|address| Unanswered {
+                calls: edge.unanswered,
+                address,
+            }),
         }
     }
 }

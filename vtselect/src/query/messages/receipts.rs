@@ -8,7 +8,7 @@
 
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
-use common::query::graph::{Connection, GraphQuery, Measured, Side, links_of_messages};
+use common::query::graph::{Connection, GraphQuery, Measured, Side, links_of_messages, waited};
 use common::query::{Column, Filter, GroupKey, Groups, Predicate, SpanField, TextMatch};
 use common::span::{Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
@@ -204,9 +204,11 @@ impl<'r> Senders<'r> {
             self.write_key(sender, consumer, &mut key);
             let is_timed = matches!(sender.kind, SpanKind::PRODUCER | SpanKind::CLIENT);
             let call = Measured {
-                failed: sender.failed || consumer.failed,
+                failed: is_timed && sender.failed || consumer.failed,
                 client_time: if is_timed { sender.duration } else { consumer.duration },
                 server_time: consumer.duration,
+                wait: Some(waited(sender.start, sender.duration, consumer.start)),
+                is_answered: true,
             };
             let group = groups.place(&key, &fresh);
             self.what.add_call(groups, group, call, receipt.weight);

@@ -5,7 +5,7 @@ use super::values::{NOTHING, UNKNOWN};
 use crate::leaf::aggregate::accumulator::Accumulator;
 use crate::leaf::aggregate::grouping::Grouping;
 use common::query::KeyList;
-use common::query::graph::{Call, CallFunction, GraphQuery, Measured, Side};
+use common::query::graph::{Call, CallFunction, Connection, GraphQuery, Measured, Side, waited};
 use common::query::states::StateMut;
 use hashbrown::HashMap;
 
@@ -70,12 +70,17 @@ impl<'s> Calls<'s> {
         let server_time = of_call.duration;
         let timed = of_client.filter(|_| call.is_timed);
         let failed = |fact: Option<Fact>| fact.is_some_and(|fact| fact.failed);
+        let message = of_client
+            .zip(of_server)
+            .filter(|_| call.connection == Connection::Messaging);
         self.calls.push(CountedCall {
             group,
             measured: Measured {
-                failed: failed(of_client) || failed(of_server),
+                failed: failed(timed) || failed(of_server),
                 client_time: timed.map_or(server_time, |client| client.duration),
                 server_time,
+                wait: message.map(|(sender, consumer)| waited(sender.start, sender.duration, consumer.start)),
+                is_answered: of_server.is_some(),
             },
         });
     }
@@ -115,13 +120,12 @@ impl<'s> Calls<'s> {
         let places = all.places(&grouping);
         for (number, function) in self.what.functions.iter().enumerate() {
             let mut states = all.states(number, &places);
-            if let CallFunction::Times(side) = function {
-                let mut times = vec![Vec::new(); places.len()];
-                for call in &self.calls {
-                    if let Some(times) = times.get_mut(call.group as usize) {
-                        times.push(call.measured.time(*side));
-                    }
-                }
+            let times = match function {
+                CallFunction::Times(side) => Some(list(&self.calls, places.len(), |call| Some(call.time(*side)))),
+                CallFunction::Waits => Some(list(&self.calls, places.len(), |call| call.wait)),
+                _ => None,
+            };
+            if let Some(times) = times {
                 for (group, times) in times.iter().enumerate() {
                     if let Some(StateMut::Quantile(state)) = states.get(group) {
                         state.update_i64s(times);
@@ -151,8 +155,21 @@ fn totals(calls: &[CountedCall], function: CallFunction, counts: &[u64]) -> Vec<
         CallFunction::Within { side, nanos } => {
             sum(calls, groups, |call| (call.time(side).cast_unsigned() <= nanos).into())
         }
-        CallFunction::Time(side) | CallFunction::Times(side) => sum(calls, groups, |call| call.time(side).into()),
+        CallFunction::Unanswered => sum(calls, groups, |call| (!call.is_answered).into()),
+        CallFunction::Time(side) => sum(calls, groups, |call| call.time(side).into()),
+        CallFunction::Times(_) | CallFunction::Waits => Vec::new(),
     }
+}
+
+/// The times of those calls that have one, by group.
+fn list(calls: &[CountedCall], groups: usize, time: impl Fn(&Measured) -> Option<i64>) -> Vec<Vec<i64>> {
+    let mut times = vec![Vec::new(); groups];
+    for call in calls {
+        if let Some(times) = times.get_mut(call.group as usize) {
+            times.extend(time(&call.measured));
+        }
+    }
+    times
 }
 
 fn sum(calls: &[CountedCall], groups: usize, number: impl Fn(&Measured) -> i128) -> Vec<i128> {

@@ -8,6 +8,7 @@ use crate::engine::rows::RowSource;
 use crate::leaf::aggregate::members::Members;
 use common::query::graph::{ADDRESS, DATABASE, NAMESPACE, Node, PEERS, PORT, Parent, SERVER};
 use common::query::{Column, KeyValue};
+use common::span::SpanKind;
 use hashbrown::HashMap;
 
 /// Sets the peers of all spans from number `first` on.
@@ -32,6 +33,14 @@ pub(super) fn set(
     }
     let addresses = addresses(spans, source, members)?;
     let servers = spans.codes(source, members, &plain(Column::span(SERVER)))?;
+    if spans.names_by_address {
+        each_named(spans, first, servers.clone(), |node, name| {
+            if node.kind == SpanKind::CLIENT && !node.is_database {
+                node.is_by_address = true;
+                node.peer = name;
+            }
+        });
+    }
     for codes in [addresses, servers] {
         each_named(spans, first, codes, |node, name| {
             if node.is_database {
@@ -43,6 +52,7 @@ pub(super) fn set(
         let peers = spans.codes(source, members, &plain(Column::span(*key)))?;
         each_named(spans, first, peers, |node, name| {
             if node.makes_calls() || is_called_root(node) {
+                node.is_by_address = false;
                 node.peer = name;
             }
         });

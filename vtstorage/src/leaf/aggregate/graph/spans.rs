@@ -11,6 +11,7 @@ use crate::leaf::aggregate::members::Members;
 use common::query::graph::{GraphQuery, Node, Parent};
 use common::query::{Column, GroupKey, SpanField};
 use common::span::{SpanKind, StatusCode};
+use common::time::UnixNanos;
 use common::value::AttrValue;
 
 /// What is known of a span beyond its place among others.
@@ -18,6 +19,8 @@ use common::value::AttrValue;
 pub(super) struct Fact {
     /// In nanoseconds
     pub(super) duration: i64,
+    /// Known only where waits are asked for
+    pub(super) start: UnixNanos,
     pub(super) failed: bool,
     /// Its call counts: it matches the filter and lies in the time range
     pub(super) counts: bool,
@@ -28,6 +31,8 @@ pub(super) struct Spans {
     pub(super) nodes: Vec<Node>,
     pub(super) facts: Vec<Fact>,
     pub(super) values: Values,
+    pub(super) names_by_address: bool,
+    has_waits: bool,
     by: Vec<GroupKey>,
     /// By key, then by span, the number of its value
     keys: Vec<Vec<u32>>,
@@ -43,6 +48,8 @@ impl Spans {
             nodes: Vec::new(),
             facts: Vec::new(),
             values: Values::new(),
+            names_by_address: what.names_by_address(),
+            has_waits: what.has_waits(),
             keys: vec![Vec::new(); by.len()],
             by,
         }
@@ -82,18 +89,17 @@ impl Spans {
             }
         });
         let facts = self.facts.get_mut(first..).unwrap_or_default();
-        let statuses = source.load(&Column::Field(SpanField::StatusCode), want)?;
-        each_int(statuses.as_ref(), &members, |place, status| {
-            if let Some(fact) = facts.get_mut(place) {
-                fact.failed = status == i64::from(StatusCode::ERROR.0);
-            }
-        });
-        let durations = source.load(&Column::Field(SpanField::Duration), want)?;
-        each_int(durations.as_ref(), &members, |place, duration| {
-            if let Some(fact) = facts.get_mut(place) {
-                fact.duration = duration;
-            }
-        });
+        set_facts(facts, source, &members, SpanField::StatusCode, |fact, status| {
+            fact.failed = status == i64::from(StatusCode::ERROR.0);
+        })?;
+        set_facts(facts, source, &members, SpanField::Duration, |fact, duration| {
+            fact.duration = duration;
+        })?;
+        if self.has_waits {
+            set_facts(facts, source, &members, SpanField::Start, |fact, start| {
+                fact.start = UnixNanos(start.cast_unsigned());
+            })?;
+        }
         for number in 0..self.by.len() {
             let Some(key) = self.by.get(number).cloned() else {
                 continue;
@@ -136,6 +142,23 @@ impl Spans {
         }
         Ok(Some(codes))
     }
+}
+
+/// Calls `set` with the fact of each row and its number in a field.
+fn set_facts(
+    facts: &mut [Fact],
+    source: &mut dyn RowSource,
+    members: &Members<'_>,
+    field: SpanField,
+    set: impl Fn(&mut Fact, i64),
+) -> Result<(), StorageError> {
+    let numbers = source.load(&Column::Field(field), members.rows)?;
+    each_int(numbers.as_ref(), members, |place, number| {
+        if let Some(fact) = facts.get_mut(place) {
+            set(fact, number);
+        }
+    });
+    Ok(())
 }
 
 fn service() -> GroupKey {

@@ -28,11 +28,13 @@ fn query() -> impl Strategy<Value = GraphQuery> {
         of,
         key: GroupKey { column, bucket: None },
     });
-    let function = (select(&SIDES[..]), 0..5usize).prop_map(|(side, kind)| match kind {
+    let function = (select(&SIDES[..]), 0..7usize).prop_map(|(side, kind)| match kind {
         0 => CallFunction::Calls,
         1 => CallFunction::Failed,
         2 => CallFunction::Time(side),
         3 => CallFunction::Times(side),
+        4 => CallFunction::Waits,
+        5 => CallFunction::Unanswered,
         _ => CallFunction::Within { side, nanos: 100 },
     });
     (vec(key, 0..2), vec(function, 1..4)).prop_map(|(by, functions)| GraphQuery { by, functions })
