@@ -39,6 +39,10 @@ pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Ans
             groups: differences::groups(query, Some(only), &matching(plan, spans)?)?,
             stats: stats_of(spans),
         },
+        Shape::DifferencesOverTime(query, most) => Answer::Groups {
+            groups: differences::over_time(query, *most, &matching(plan, spans)?)?,
+            stats: stats_of(spans),
+        },
         Shape::ServiceGraph(query) => service_graph(plan, query, spans, context)?,
         Shape::Columns => columns(&matching(plan, spans)?, spans),
         Shape::SpanGroups(query) => {

@@ -44,6 +44,13 @@ pub(super) fn groups(
     Ok(groups)
 }
 
+pub(super) fn over_time(query: &DifferencesQuery, most: usize, spans: &[&Span]) -> Result<Groups, QueryError> {
+    let mut all = groups(&DifferencesQuery::new(query.selection.clone()), None, spans)?;
+    let frequent = DifferencesQuery::most_frequent(&all, most);
+    all.merge(groups(query, Some(&frequent), spans)?)?;
+    Ok(all)
+}
+
 /// The field and the span's value there, as keys begin; `None` for fields that are not counted, and where it has no value.
 fn key_of_field(column: Column, only: Option<&[FieldValues]>, span: &Span) -> Option<Vec<u8>> {
     let mut key = Vec::new();

@@ -114,7 +114,9 @@ impl Answer {
             },
             Shape::Aggregate(query) => of_groups(query.empty_groups()),
             Shape::SpanGroups(query) => of_groups(query.empty_groups()),
-            Shape::Differences(query) | Shape::DifferencesOf(query, _) => of_groups(query.empty_groups()),
+            Shape::Differences(query) | Shape::DifferencesOf(query, _) | Shape::DifferencesOverTime(query, _) => {
+                of_groups(query.empty_groups())
+            }
             Shape::ServiceGraph(query) => of_groups(query.empty_groups()),
             Shape::Columns => Self::Columns {
                 spans: BTreeMap::new(),

@@ -6,6 +6,7 @@ use super::scalar::Bucket;
 use super::states::{Count, State, StateList};
 use super::{AttrLevel, Column, EventField, Filter, GroupKey, LinkField, SpanField};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Splits the spans that the plan finds into a selection and the rest, and counts both by the values of each field. Of a field of
@@ -77,6 +78,9 @@ pub enum CountedOf<'g> {
     TooMany(Column),
 }
 
+/// How many spans have a value, and the value as keys have it.
+type Frequent = (u64, Vec<u8>);
+
 /// What stands for all other values. No value has this form.
 const OTHER: KeyValue<'static> = KeyValue::Shown("");
 
@@ -139,8 +143,30 @@ impl DifferencesQuery {
             Some(StateList::Count(counts)) => counts.as_slice(),
             _ => &[],
         };
-        let counts = counts.iter().enumerate();
-        counts.filter_map(|(group, spans)| counted(groups, group, spans.get()))
+        let (counts, mut last) = (counts.iter().enumerate(), None);
+        counts.filter_map(move |(group, spans)| counted(groups, group, spans.get(), &mut last))
+    }
+
+    /// Of each field the `most` values that most spans of the selection have, and as many of the rest, by the groups without a time.
+    pub fn most_frequent(groups: &Groups, most: usize) -> Vec<FieldValues> {
+        let mut known: BTreeMap<(Column, bool), Vec<Frequent>> = BTreeMap::new();
+        for counted in Self::counted(groups).filter(|counted| counted.time.is_none()) {
+            if let CountedOf::Value(column, value) = counted.of {
+                let values = known.entry((column, counted.is_selected)).or_default();
+                values.push((counted.spans, value.to_bytes()));
+            }
+        }
+        let mut frequent: BTreeMap<Column, BTreeSet<Vec<u8>>> = BTreeMap::new();
+        for ((column, _), mut values) in known {
+            values.sort_by(|a, b| b.cmp(a));
+            let first = values.into_iter().take(most).map(|(_, value)| value);
+            frequent.entry(column).or_default().extend(first);
+        }
+        let field = |(column, values): (Column, BTreeSet<Vec<u8>>)| FieldValues {
+            column,
+            values: values.into_iter().collect(),
+        };
+        frequent.into_iter().map(field).collect()
     }
 }
 
@@ -154,7 +180,19 @@ impl FieldValues {
     }
 }
 
-fn counted(groups: &Groups, group: usize, spans: u64) -> Option<Counted<'_>> {
+/// `last` is the field of the group before, with its name: most groups have the same.
+fn counted<'g>(
+    groups: &'g Groups,
+    group: usize,
+    spans: u64,
+    last: &mut Option<(&'g str, Column)>,
+) -> Option<Counted<'g>> {
+    let mut column_of = |name: &'g str| {
+        if last.as_ref().is_none_or(|(known, _)| *known != name) {
+            *last = Some((name, column_of(name)?));
+        }
+        last.as_ref().map(|(_, column)| column.clone())
+    };
     let mut key = groups.key(group);
     let (field, value, time, selected) = (key.next()?, key.next()?, key.next()?, key.next()?);
     let of = match (field, value) {

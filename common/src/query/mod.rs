@@ -42,7 +42,7 @@ pub use differences::{Counted, CountedOf, DifferencesQuery, FieldValues};
 pub use expr::{Arithmetic, Comparison, Expr, TraceField};
 pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, double_text, field_text, is_always_shown};
 pub use filter::{Filter, Predicate};
-pub use groups::{Groups, KeyList, KeyValue};
+pub use groups::{Groups, KeyList, KeyTable, KeyValue};
 pub use plan::{CatalogueQuery, Order, Plan, Shape};
 pub use present::{
     EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, has_text, inner_keys, own_attributes, present_columns, present_keys,

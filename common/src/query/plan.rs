@@ -65,6 +65,10 @@ pub enum Shape {
     DifferencesOf(DifferencesQuery, Vec<FieldValues>),
     /// Groups of the spans that conditions on whole traces leave over, with statistics.
     SpanGroups(SpanGroupsQuery),
+    /// [`Self::Differences`] without times, and with times [`Self::DifferencesOf`] so many [values](DifferencesQuery::most_frequent) of
+    /// each field. A store goes by what is frequent in it, and leaves out the times of a field that it has no room for: whoever merges
+    /// answers sees by the sums what is whole.
+    DifferencesOverTime(DifferencesQuery, usize),
 }
 
 impl Shape {
@@ -104,6 +108,12 @@ impl Plan {
             Shape::SpanGroups(query) => return query.check(&self.filter),
             Shape::Rows(query) => query.check()?,
             Shape::Differences(query) | Shape::DifferencesOf(query, _) => query.selection.check_alone()?,
+            Shape::DifferencesOverTime(DifferencesQuery { time: None, .. }, _) | Shape::DifferencesOverTime(_, 0) => {
+                return Err(QueryError::Invalid(
+                    "differences over time need intervals and values".into(),
+                ));
+            }
+            Shape::DifferencesOverTime(query, _) => query.selection.check_alone()?,
             Shape::ServiceGraph(query) => query.check()?,
             Shape::Aggregate(query) => {
                 query.check()?;

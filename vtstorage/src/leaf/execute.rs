@@ -65,6 +65,7 @@ impl Task {
             Shape::Summaries(query) => Self::Summaries(Summaries::new(plan, query)?.into()),
             Shape::Differences(query) => Self::Differences(Differing::new(query, None)?.into()),
             Shape::DifferencesOf(query, only) => Self::Differences(Differing::new(query, Some(only))?.into()),
+            Shape::DifferencesOverTime(query, most) => Self::Differences(Differing::over_time(query, *most)?.into()),
             Shape::SpanGroups(what) => Self::SpanGroups(SpanGroups::new(plan, what)?.into()),
             _ => Self::AsPlanned,
         })
@@ -103,8 +104,8 @@ fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), Sto
             Ok(parts.send(Answer::Columns { spans, stats }, 0)?)
         }
         // Made ready above.
-        Shape::Aggregate(_) | Shape::Summaries(_) => Ok(()),
-        Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::SpanGroups(_) => Ok(()),
+        Shape::Aggregate(_) | Shape::Summaries(_) | Shape::SpanGroups(_) => Ok(()),
+        Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => Ok(()),
         Shape::Calls => {
             let edges = calls::calls(query)?;
             Ok(parts.send(

@@ -43,7 +43,16 @@ fn range_of(plan: &Plan) -> TimeRange {
         Shape::TracesById(_) | Shape::Search { .. } | Shape::Summaries(_) | Shape::SpanGroups(_) => TimeRange::ALL,
         Shape::Calls | Shape::ServiceGraph(_) => TimeRange::ALL,
         Shape::Ranking { .. } | Shape::Rows(_) | Shape::Columns | Shape::Aggregate(_) => plan.range,
-        Shape::Differences(_) | Shape::DifferencesOf(..) => plan.range,
+        Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => plan.range,
+    }
+}
+
+/// What a plan sees, and whether some of that cannot be read. The bin counts only for who looks for what is to be erased: its days
+/// may be brought back.
+fn seen_by(engine: &Engine, plan: &Plan, context: &QueryContext, extent: Option<&Extent>) -> (View, bool) {
+    match context.is_for_erasure() {
+        true => engine.stored_view_of(range_of(plan), extent),
+        false => engine.view_of(range_of(plan), extent),
     }
 }
 
@@ -66,10 +75,12 @@ impl Leaf<'_> {
         context: QueryContext,
     ) -> Result<NodeAnswers, QueryError> {
         let damage = Damage::default();
-        plan.range = self.0.kept_of(plan.range);
+        if !context.is_for_erasure() {
+            plan.range = self.0.kept_of(plan.range);
+        }
         // The catalogue is not cut by slots.
         let asked = Some(&extent).filter(|_| !matches!(plan.shape, Shape::Catalogue(_)));
-        let (view, lacks) = self.0.view_of(range_of(&plan), asked);
+        let (view, lacks) = seen_by(self.0, &plan, &context, asked);
         if lacks {
             damage.found();
         }
@@ -102,7 +113,7 @@ fn with_end(answer: PartStream, damage: Damage) -> NodeAnswers {
 #[async_trait]
 impl SpanSource for Engine {
     async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-        let (view, lacks) = self.view_of(range_of(&plan), None);
+        let (view, lacks) = seen_by(self, &plan, &context, None);
         if lacks {
             leave_out(&context)?;
         }

@@ -94,6 +94,13 @@ impl<'k> KeyValue<'k> {
         }
     }
 
+    /// What [`Self::write`] appends.
+    pub fn to_bytes(self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.write(&mut bytes);
+        bytes
+    }
+
     /// The first value of some bytes, and what follows it; `None` where they begin with no value.
     pub fn read(bytes: &'k [u8]) -> Option<(Self, &'k [u8])> {
         let (tag, rest) = bytes.split_first()?;

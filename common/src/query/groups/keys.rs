@@ -95,7 +95,7 @@ impl KeyList {
 
 /// Distinct byte strings, numbered in the order in which they came.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KeyTable {
+pub struct KeyTable {
     list: KeyList,
     /// Of all strings or, where nobody has looked for one, of none
     places: HashTable<Place>,
@@ -131,13 +131,13 @@ impl KeyTable {
         }
     }
 
-    pub(super) fn list(&self) -> &KeyList {
+    pub fn list(&self) -> &KeyList {
         &self.list
     }
 
     /// The number of a string, which is the next one if it is new.
     #[inline]
-    pub(super) fn place(&mut self, key: &[u8]) -> usize {
+    pub fn place(&mut self, key: &[u8]) -> usize {
         if self.places.len() < self.list.len() {
             self.index();
         }
@@ -183,7 +183,7 @@ impl KeyTable {
         self.list
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         self.list.memory_bytes() + self.places.capacity() * (size_of::<Place>() + 1)
     }
 }

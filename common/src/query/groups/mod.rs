@@ -10,12 +10,11 @@ mod texts;
 use super::states::{State, StateList, StateMismatch};
 use crate::contract::QueryError;
 use crate::wire::raw::Raw;
-use keys::KeyTable;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::BTreeMap;
 
 pub use key::KeyValue;
-pub use keys::KeyList;
+pub use keys::{KeyList, KeyTable};
 
 /// Groups by number, each with the states of all functions.
 #[derive(Clone, Debug, Default)]

@@ -10,27 +10,25 @@ use super::groups::{Hold, Numbers};
 use super::request::Request;
 use super::series::{Label, LabelValue, Series};
 use super::spans::Spans;
+use super::value_counts::{Fields, ValueCounts, Values};
 use common::contract::QueryError;
 use common::ids::TenantId;
 use common::query::scalar::Bucket;
 use common::query::states::{StateList, StateMut};
 use common::query::traces::{SpanFunction, SpanGroupsQuery, SpanKey, candidates};
 use common::query::{
-    Column, Counted, CountedOf, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, Groups, KeyValue, Plan,
-    Predicate, Shape, SpanField, TraceField,
+    Column, CountedOf, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, Groups, KeyValue, Plan, Predicate,
+    Shape, SpanField, TraceField,
 };
 use common::schedule::give_way;
 use common::value::AttrValue;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What the spans of a series are.
 const KIND: &str = "__meta_type";
 const ERROR: &str = "__meta_error";
 const TOO_MANY: &str = "__too_many_values__";
-
-/// Fields that each span has. Storage does not count those where they are unset.
-const ALWAYS_THERE: [Column; 2] = [Column::Field(SpanField::Kind), Column::Field(SpanField::StatusCode)];
 
 /// What is compared of the root of each span's trace, with its name.
 const ROOT_FIELDS: [(TraceField, &str); 2] = [
@@ -40,22 +38,6 @@ const ROOT_FIELDS: [(TraceField, &str); 2] = [
 
 /// How many values are given of each attribute if the query does not say.
 const VALUES: usize = 10;
-
-/// How many spans have a value, and the value as nodes are sent it.
-type Frequent = (u64, Vec<u8>);
-
-/// How many spans have the values of fields.
-pub(super) enum ValueCounts {
-    /// In the only interval
-    Together(Groups),
-    /// In several intervals
-    OverTime {
-        /// All values, whenever their spans start
-        all: Groups,
-        /// The most frequent ones by interval: most others are in no series
-        frequent: Groups,
-    },
-}
 
 /// A `compare()`.
 #[derive(Clone, PartialEq, Debug)]
@@ -227,37 +209,27 @@ impl Differences {
         )
     }
 
-    /// When the spans start that have the most frequent of these values.
-    pub(super) fn plan_over_time(&self, tenant: TenantId, values: &Groups) -> Plan {
-        let (selection, time) = (self.selection.clone(), self.intervals.bucket());
-        let only = self.most_frequent(values);
-        self.plan_of(tenant, Shape::DifferencesOf(DifferencesQuery { selection, time }, only))
+    /// The same, and when the spans start that have the most frequent of them.
+    pub(super) fn plan_over_time(&self, tenant: TenantId) -> Plan {
+        self.plan_of(tenant, Shape::DifferencesOverTime(self.by_interval(), self.values))
     }
 
-    /// The values that most spans have, of the selection and of all others.
-    pub(super) fn most_frequent(&self, values: &Groups) -> Vec<FieldValues> {
-        let mut known: BTreeMap<(Column, bool), Vec<Frequent>> = BTreeMap::new();
-        for Counted {
-            of, is_selected, spans, ..
-        } in DifferencesQuery::counted(values)
-        {
-            if let CountedOf::Value(column, value) = of {
-                let mut bytes = Vec::new();
-                value.write(&mut bytes);
-                known.entry((column, is_selected)).or_default().push((spans, bytes));
-            }
+    /// When the spans start that have these values.
+    pub(super) fn plan_of_courses(&self, tenant: TenantId, only: Vec<FieldValues>) -> Plan {
+        self.plan_of(tenant, Shape::DifferencesOf(self.by_interval(), only))
+    }
+
+    fn by_interval(&self) -> DifferencesQuery {
+        let (selection, time) = (self.selection.clone(), self.intervals.bucket());
+        DifferencesQuery { selection, time }
+    }
+
+    /// What the groups of all values say, and the values whose courses are still to be asked for.
+    pub(super) fn counts(&self, groups: &Groups) -> (ValueCounts, Vec<FieldValues>) {
+        match self.is_over_time() {
+            true => ValueCounts::over_time(self.intervals, groups, self.values),
+            false => (ValueCounts::together(self.intervals, groups), Vec::new()),
         }
-        let mut only: BTreeMap<Column, BTreeSet<Vec<u8>>> = BTreeMap::new();
-        for ((column, _), mut values) in known {
-            values.sort_by(|a, b| b.cmp(a));
-            let first = values.into_iter().take(self.values).map(|(_, value)| value);
-            only.entry(column).or_default().extend(first);
-        }
-        let field = |(column, values): (Column, BTreeSet<Vec<u8>>)| FieldValues {
-            column,
-            values: values.into_iter().collect(),
-        };
-        only.into_iter().map(field).collect()
     }
 
     fn plan_of(&self, tenant: TenantId, shape: Shape) -> Plan {
@@ -276,16 +248,12 @@ impl Differences {
     /// Those of `hold`.
     pub(super) fn series(
         &self,
-        counts: &ValueCounts,
+        counts: ValueCounts,
         roots: Option<&Groups>,
         left_out: &BTreeSet<Column>,
         hold: Hold<'_>,
     ) -> Result<Vec<Series>, QueryError> {
-        if let ValueCounts::Together(groups) = counts {
-            // The states stay where they are; what is known of them is about as large.
-            hold(2 * groups.own_bytes())?;
-        }
-        let (fields, too_many) = self.fields(counts);
+        let (fields, too_many) = counts.into_fields();
         let name = |column: &Column| Arc::from(attribute_of(column).to_string());
         let mut too_many: BTreeSet<Arc<str>> = too_many.union(left_out).map(name).collect();
         let named = |((column, is_selected), values)| ((name(&column), is_selected), values);
@@ -311,34 +279,6 @@ impl Differences {
         Ok(series)
     }
 
-    /// The values of each field, and the fields that are known to have more.
-    fn fields(&self, counts: &ValueCounts) -> (Fields, BTreeSet<Column>) {
-        let mut fields = Fields::new();
-        let groups = match counts {
-            ValueCounts::Together(groups) => groups,
-            ValueCounts::OverTime { all, frequent } => {
-                DifferencesQuery::counted(frequent).for_each(|counted| self.add(counted, &mut fields));
-                self.add_unset(frequent, &mut fields);
-                return (fields, self.with_too_many_values(all));
-            }
-        };
-        let mut too_many = BTreeSet::new();
-        for counted in DifferencesQuery::counted(groups) {
-            if let CountedOf::TooMany(column) = counted.of {
-                too_many.insert(column);
-            }
-        }
-        for counted in DifferencesQuery::counted(groups) {
-            // Another node may have counted it.
-            let is_left_out = matches!(&counted.of, CountedOf::Value(column, _) if too_many.contains(column));
-            if !is_left_out {
-                self.add(counted, &mut fields);
-            }
-        }
-        self.add_unset(groups, &mut fields);
-        (fields, too_many)
-    }
-
     /// Adds the answer to [`Self::plan_of_roots`]. Spans of traces without a root have no value.
     fn add_roots(&self, groups: &Groups, fields: &mut Fields<Arc<str>>) -> Result<(), QueryError> {
         let Some(StateList::Count(counts)) = groups.states(0) else {
@@ -362,47 +302,9 @@ impl Differences {
         Ok(())
     }
 
-    /// Adds those of all spans that have no value yet of a field which each span has. Whole traces do not say how many spans there are.
-    fn add_unset(&self, groups: &Groups, fields: &mut Fields) {
-        let mut all: BTreeMap<(bool, usize), f64> = BTreeMap::new();
-        for counted in DifferencesQuery::counted(groups).filter(|counted| counted.of == CountedOf::All) {
-            if let Some(interval) = self.interval(counted.time) {
-                *all.entry((counted.is_selected, interval)).or_default() += counted.spans as f64;
-            }
-        }
-        for column in ALWAYS_THERE {
-            let unset = label_value(&attribute_of(&column), KeyValue::Nothing);
-            for ((is_selected, interval), spans) in &all {
-                let values = fields.entry((column.clone(), *is_selected)).or_default();
-                let known = values.values().flatten().filter(|(at, _)| at == interval);
-                let rest = spans - known.map(|(_, spans)| spans).sum::<f64>();
-                if rest > 0.0 {
-                    values.entry(Some(unset.clone())).or_default().push((*interval, rest));
-                }
-            }
-        }
-    }
-
     /// Where spans are counted; `None` outside of the time range.
     fn interval(&self, time: Option<i64>) -> Option<usize> {
         time.map_or(Some(0), |time| self.intervals.place(time.cast_unsigned()))
-    }
-
-    fn add(&self, counted: Counted<'_>, fields: &mut Fields) {
-        let Some(interval) = self.interval(counted.time) else {
-            return;
-        };
-        let (column, value) = match counted.of {
-            CountedOf::Value(column, value) => {
-                let value = label_value(&attribute_of(&column), value);
-                (column, Some(value))
-            }
-            CountedOf::Other(column) => (column, None),
-            CountedOf::TooMany(_) | CountedOf::All => return,
-        };
-        let values = fields.entry((column, counted.is_selected)).or_default();
-        let numbers = values.entry(value).or_default();
-        numbers.push((interval, counted.spans as f64));
     }
 
     /// Adds the series of one field.
@@ -422,20 +324,6 @@ impl Differences {
             .extend(values.filter_map(|(value, numbers)| Some(self.dense(labels(KIND, kind, name, value?), numbers))));
     }
 
-    /// The fields of which not all values are given.
-    fn with_too_many_values(&self, groups: &Groups) -> BTreeSet<Column> {
-        let mut counts: BTreeMap<(Column, bool), usize> = BTreeMap::new();
-        for counted in DifferencesQuery::counted(groups) {
-            match counted.of {
-                CountedOf::Value(column, _) => *counts.entry((column, counted.is_selected)).or_default() += 1,
-                CountedOf::TooMany(column) => *counts.entry((column, false)).or_default() = self.values + 1,
-                CountedOf::All | CountedOf::Other(_) => {}
-            }
-        }
-        let many = counts.into_iter().filter(|(_, count)| *count > self.values);
-        many.map(|((column, _), _)| column).collect()
-    }
-
     fn dense(&self, labels: Vec<Label>, numbers: Vec<(usize, f64)>) -> Series {
         let mut values = vec![0.0; self.intervals.len()];
         for (interval, number) in numbers {
@@ -446,12 +334,6 @@ impl Differences {
         Series::new(labels, values)
     }
 }
-
-/// The values of fields, of the selection (`true`) and of all others.
-type Fields<F = Column> = BTreeMap<(F, bool), Values>;
-
-/// Spans of each value by interval; of all other values under `None`.
-type Values = BTreeMap<Option<LabelValue>, Vec<(usize, f64)>>;
 
 fn labels(kind: &str, of: &str, name: &Arc<str>, value: LabelValue) -> Vec<Label> {
     vec![(kind.into(), LabelValue::Text(of.into())), (name.clone(), value)]

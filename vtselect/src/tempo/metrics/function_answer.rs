@@ -3,15 +3,16 @@
 use super::super::error::ApiError;
 use super::super::session::TempoSession;
 use super::super::traceql::ast::{Function, Metrics};
-use super::differences::{Differences, ValueCounts};
+use super::differences::Differences;
 use super::exemplars::Exemplars;
 use super::function::{FunctionCall, KeyPart, OverTime};
 use super::groups::Hold;
 use super::request::Request;
 use super::series::Series;
+use super::value_counts::ValueCounts;
 use common::contract::QueryError;
 use common::ids::TenantId;
-use common::query::{Answer, Column, Groups, Plan, ScanStats, Shape};
+use common::query::{Answer, Column, FieldValues, Groups, Plan, ScanStats, Shape};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -114,7 +115,7 @@ impl FunctionAnswer {
                 counts,
                 roots,
                 left_out,
-            } => Ok((of.series(&counts, roots.as_ref(), &left_out, hold)?, false)),
+            } => Ok((of.series(counts, roots.as_ref(), &left_out, hold)?, false)),
         }
     }
 }
@@ -131,10 +132,38 @@ impl<'a> Questions<'a> {
         Self { asking, stats }
     }
 
-    async fn ask(&mut self, plan: Plan) -> Result<Groups, ApiError> {
-        let (groups, stats) = groups_of(self.asking.ask(plan).await?)?;
+    async fn ask(&mut self, plan: Plan) -> Result<Groups, QueryError> {
+        let Answer::Groups { groups, stats } = self.asking.ask(plan).await? else {
+            return Err(QueryError::Storage(
+                "storage answered something else than was asked".into(),
+            ));
+        };
         self.stats.add(&stats);
         Ok(groups)
+    }
+
+    async fn counts(
+        &self,
+        of: &Arc<Differences>,
+        values: Groups,
+    ) -> Result<(ValueCounts, Vec<FieldValues>), QueryError> {
+        self.hold(&values)?;
+        let of = of.clone();
+        self.asking.work(move || Ok(of.counts(&values))).await
+    }
+
+    async fn with_courses(&self, mut counts: ValueCounts, courses: Groups) -> Result<ValueCounts, QueryError> {
+        self.hold(&courses)?;
+        let add = move || {
+            counts.add_courses(&courses);
+            Ok(counts)
+        };
+        self.asking.work(add).await
+    }
+
+    /// What is known of groups is about as large as they are.
+    fn hold(&self, groups: &Groups) -> Result<(), QueryError> {
+        self.asking.hold(groups.own_bytes(), "the values that are compared")
     }
 
     /// Where columns of single spans tell all. Most values are in no series: so intervals are counted of the most frequent only.
@@ -143,17 +172,19 @@ impl<'a> Questions<'a> {
         tenant: TenantId,
         of: Arc<Differences>,
     ) -> Result<(FunctionAnswer, ScanStats), ApiError> {
-        let values = self.ask(of.plan(tenant)).await?;
-        let counts = match of.is_over_time() {
-            false => ValueCounts::Together(values),
-            true => {
-                let questions = of.clone();
-                let follow = move || Ok((questions.plan_over_time(tenant, &values), values));
-                let (plan, all) = self.asking.work(follow).await?;
-                let frequent = self.ask(plan).await?;
-                ValueCounts::OverTime { all, frequent }
-            }
+        let values = match of.is_over_time() {
+            true => match self.ask(of.plan_over_time(tenant)).await {
+                // A storage node of an earlier release has to be asked twice.
+                Err(QueryError::Invalid(_)) => self.ask(of.plan(tenant)).await?,
+                values => values?,
+            },
+            false => self.ask(of.plan(tenant)).await?,
         };
+        let (mut counts, missing) = self.counts(&of, values).await?;
+        if !missing.is_empty() {
+            let courses = self.ask(of.plan_of_courses(tenant, missing)).await?;
+            counts = self.with_courses(counts, courses).await?;
+        }
         self.with_roots(tenant, of, counts, BTreeSet::new()).await
     }
 
@@ -164,20 +195,15 @@ impl<'a> Questions<'a> {
         of: Arc<Differences>,
     ) -> Result<(FunctionAnswer, ScanStats), ApiError> {
         let (fields, left_out) = Differences::fields_of(&self.ask(of.plan_of_fields(tenant)).await?);
-        let mut counts = ValueCounts::Together(Groups::default());
-        if !fields.is_empty() {
-            let values = self.in_these_traces(&of, of.plan_of_traces(tenant, fields)).await?;
-            counts = match of.is_over_time() {
-                false => ValueCounts::Together(values),
-                true => {
-                    let questions = of.clone();
-                    let follow = move || Ok((questions.most_frequent(&values), values));
-                    let (only, all) = self.asking.work(follow).await?;
-                    let plan = of.plan_of_traces_over_time(tenant, only);
-                    let frequent = self.in_these_traces(&of, plan).await?;
-                    ValueCounts::OverTime { all, frequent }
-                }
-            };
+        let values = match fields.is_empty() {
+            true => Groups::default(),
+            false => self.in_these_traces(&of, of.plan_of_traces(tenant, fields)).await?,
+        };
+        let (mut counts, missing) = self.counts(&of, values).await?;
+        if !missing.is_empty() {
+            let plan = of.plan_of_traces_over_time(tenant, missing);
+            let courses = self.in_these_traces(&of, plan).await?;
+            counts = self.with_courses(counts, courses).await?;
         }
         self.with_roots(tenant, of, counts, left_out).await
     }
@@ -192,15 +218,14 @@ impl<'a> Questions<'a> {
     ) -> Result<(FunctionAnswer, ScanStats), ApiError> {
         let query = self.asking.context();
         let before = query.memory_used();
-        let roots = match self.asking.ask(of.plan_of_roots(tenant)).await {
+        let roots = match self.ask(of.plan_of_roots(tenant)).await {
             Err(QueryError::OverBudget { .. }) => {
                 // A plan that fails gives nothing back.
                 query.release(query.memory_used().saturating_sub(before));
                 None
             }
-            answer => {
-                let ((groups, stats), of) = (groups_of(answer?)?, of.clone());
-                self.stats.add(&stats);
+            groups => {
+                let (groups, of) = (groups?, of.clone());
                 Some(self.asking.work(move || of.of_traces(groups)).await?)
             }
         };

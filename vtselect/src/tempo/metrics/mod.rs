@@ -18,6 +18,7 @@ mod series;
 mod spans;
 #[cfg(test)]
 mod tests;
+mod value_counts;
 
 pub use intervals::{Intervals, default_step};
 pub(super) use pieces::InPieces;

@@ -164,7 +164,8 @@ proptest! {
             let query = DifferencesQuery { selection, time };
             let columns = [Column::service(), Column::span("k"), Column::event("k"), Column::link("code")];
             let shop = columns.map(|column| FieldValues { column, values: vec![shop.clone()] }).into();
-            for shape in [Shape::DifferencesOf(query.clone(), shop), Shape::Differences(query)] {
+            let over_time = time.map(|_| Shape::DifferencesOverTime(query.clone(), 2));
+            for shape in [Shape::DifferencesOf(query.clone(), shop), Shape::Differences(query)].into_iter().chain(over_time) {
                 check(&plan(shape, filter.clone(), range), &spans, spread)?;
             }
         }

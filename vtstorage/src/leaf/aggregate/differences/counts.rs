@@ -2,21 +2,23 @@
 
 use super::super::coded::Coded;
 use super::super::grouping;
+use super::Counter;
 use super::tally::Tally;
 use common::contract::{QueryContext, QueryError};
 use common::query::states::{State, StateMut};
-use common::query::{Column, DifferencesQuery, Groups, KeyList, KeyValue};
+use common::query::{Column, DifferencesQuery, FieldValues, Groups, KeyList, KeyValue};
 use common::schedule::give_way;
 use hashbrown::{HashMap, HashSet};
+use std::sync::Arc;
 
 /// A field with more groups is not counted: nearly each span has a value of its own.
-const MAX_GROUPS: usize = 1 << 15;
+pub(super) const MAX_GROUPS: usize = 1 << 15;
 
 /// A group counts once more for so many bytes of its key: stack traces would fill the memory before they are too many.
 const BYTES_PER_GROUP: usize = 512;
 
 /// For how many groups the one with this key counts.
-fn weight(key: &[u8]) -> usize {
+pub(super) fn weight(key: &[u8]) -> usize {
     1 + key.len() / BYTES_PER_GROUP
 }
 
@@ -33,7 +35,9 @@ pub(super) struct Counts {
     /// The weight of groups by the first part of their keys
     fields: HashMap<Vec<u8>, usize>,
     too_many: HashSet<Vec<u8>>,
+    only: Option<Arc<[FieldValues]>>,
     reserved: usize,
+    taken_over: usize,
 }
 
 impl Counts {
@@ -43,20 +47,31 @@ impl Counts {
             fresh: [DifferencesQuery::fresh()],
             fields: HashMap::new(),
             too_many: HashSet::new(),
+            only: None,
             reserved: 0,
+            taken_over: 0,
         }
     }
 
-    /// Adds all members of a source, by the ends of their keys.
-    pub(super) fn add_all(&mut self, ends: &Coded) {
-        let spans = grouping::count(&ends.codes, ends.values.len());
-        for (end, spans) in ends.values.iter().zip(spans) {
-            let mut key = Vec::new();
-            DifferencesQuery::write_field(None, &mut key);
-            KeyValue::Nothing.write(&mut key);
-            key.extend_from_slice(end);
-            self.add_count(&key, spans);
+    /// Counts these fields only.
+    pub(super) fn of_only(query: &DifferencesQuery, only: Option<Arc<[FieldValues]>>) -> Self {
+        Self {
+            only,
+            ..Self::new(query)
         }
+    }
+
+    pub(super) fn groups(&self) -> &Groups {
+        &self.groups
+    }
+
+    /// Adds spans, whatever fields they have.
+    pub(super) fn add_spans(&mut self, end: &[u8], spans: u64) {
+        let mut key = Vec::new();
+        DifferencesQuery::write_field(None, &mut key);
+        KeyValue::Nothing.write(&mut key);
+        key.extend_from_slice(end);
+        self.add_count(&key, spans);
     }
 
     /// Adds the spans of a source that have a field.
@@ -96,9 +111,9 @@ impl Counts {
         added
     }
 
-    /// Whether a field need not be looked at any more.
-    pub(super) fn has_too_many(&self, column: &Column) -> bool {
-        field_of(column).is_some_and(|field| self.too_many.contains(&field))
+    /// Notes that a field has too many values.
+    pub(super) fn give_up(&mut self, column: &Column) {
+        self.too_many.extend(field_of(column));
     }
 
     fn add_count(&mut self, key: &[u8], spans: u64) {
@@ -109,14 +124,9 @@ impl Counts {
         }
     }
 
-    /// Reserves the memory that is used now.
-    pub(super) fn account(&mut self, context: &QueryContext) -> Result<(), QueryError> {
-        let bytes = self.groups.own_bytes();
-        if let Some(more) = bytes.checked_sub(self.reserved) {
-            self.reserved = bytes;
-            context.reserve(more, "counting the values of all fields")?;
-        }
-        Ok(())
+    /// Answers for memory that another one has reserved.
+    pub(super) fn take_over(&mut self, reserved: usize) {
+        self.taken_over += reserved;
     }
 
     pub(super) fn merge(&mut self, other: Self) -> Result<(), QueryError> {
@@ -149,24 +159,59 @@ impl Counts {
         self.too_many.extend(many.map(|(field, _)| field));
     }
 
-    /// The groups, but for fields that have too many, of which only this is said; and how much memory is reserved.
-    pub(super) fn into_groups(mut self) -> (Groups, usize) {
+    /// Drops the groups of fields that have too many, and says only this of them. To be called once, when all sources are counted.
+    pub(super) fn leave_out_too_many(&mut self) {
         self.count_joined();
-        if !self.too_many.is_empty() {
-            let mut field = Vec::new();
-            let is_kept = |group: &usize| {
-                field.clear();
-                let first = self.groups.key(*group).next();
-                first.unwrap_or(KeyValue::Nothing).write(&mut field);
-                !self.too_many.contains(&field)
-            };
-            let kept: Vec<usize> = (0..self.groups.len()).filter(is_kept).collect();
-            self.groups = self.groups.pick(&kept);
-            for mut key in std::mem::take(&mut self.too_many) {
-                DifferencesQuery::write_too_many(&mut key);
-                self.add_count(&key, 0);
-            }
+        if self.too_many.is_empty() {
+            return;
         }
-        (self.groups, self.reserved)
+        let mut field = Vec::new();
+        let is_kept = |group: &usize| {
+            field.clear();
+            let first = self.groups.key(*group).next();
+            first.unwrap_or(KeyValue::Nothing).write(&mut field);
+            !self.too_many.contains(&field)
+        };
+        let kept: Vec<usize> = (0..self.groups.len()).filter(is_kept).collect();
+        self.groups = self.groups.pick(&kept);
+        for mut key in std::mem::take(&mut self.too_many) {
+            DifferencesQuery::write_too_many(&mut key);
+            self.add_count(&key, 0);
+        }
+    }
+
+    /// The groups, and how much memory is reserved.
+    pub(super) fn into_groups(self) -> (Groups, usize) {
+        (self.groups, self.reserved + self.taken_over)
+    }
+}
+
+impl Counter for Counts {
+    fn add_all(&mut self, ends: &Coded) {
+        let spans = grouping::count(&ends.codes, ends.values.len());
+        for (end, spans) in ends.values.iter().zip(spans) {
+            self.add_spans(end, spans);
+        }
+    }
+
+    fn has_too_many(&self, column: &Column) -> bool {
+        field_of(column).is_some_and(|field| self.too_many.contains(&field))
+    }
+
+    fn add_field(&mut self, column: &Column, tally: &Tally, ends: &KeyList) {
+        match FieldValues::told_apart(self.only.clone().as_deref(), column) {
+            None => {}
+            Some(None) => self.add_unless_too_many(column, tally, ends),
+            Some(Some(told_apart)) => self.add(column, &tally.only(told_apart, ends.len()), ends),
+        }
+    }
+
+    fn account(&mut self, context: &QueryContext) -> Result<(), QueryError> {
+        let bytes = self.groups.own_bytes();
+        if let Some(more) = bytes.checked_sub(self.reserved) {
+            self.reserved = bytes;
+            context.reserve(more, "counting the values of all fields")?;
+        }
+        Ok(())
     }
 }

@@ -1,10 +1,13 @@
 //! What sets a selection of spans apart from the rest. Each field is counted on its own, by the codes that groups are made of, so that
-//! no span is read whole: `tally` counts a field in one source, and `counts` keeps what all sources have.
+//! no span is read whole: `tally` counts a field in one source, and `counts` keeps what all sources have; `courses` does that
+//! by time.
 
 mod counts;
+mod courses;
 mod tally;
 
 use self::counts::Counts;
+use self::courses::Courses;
 use self::tally::Tally;
 use super::coded::Coded;
 use super::columns::ColumnData;
@@ -16,8 +19,8 @@ use crate::leaf::filter::RowFilter;
 use crate::leaf::query::Query;
 use crate::leaf::rows::Reader;
 use crate::leaf::sources;
-use common::contract::QueryError;
-use common::query::{AttrLevel, Column, DifferencesQuery, FieldValues, GroupKey, Groups};
+use common::contract::{QueryContext, QueryError};
+use common::query::{AttrLevel, Column, DifferencesQuery, FieldValues, GroupKey, Groups, KeyList};
 use common::schedule::give_way;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
@@ -30,7 +33,9 @@ const SHARED: [AttrLevel; 2] = [AttrLevel::Resource, AttrLevel::Scope];
 #[derive(Debug)]
 pub(in crate::leaf) struct Differing {
     query: DifferencesQuery,
-    only: Option<Vec<FieldValues>>,
+    only: Option<Arc<[FieldValues]>>,
+    /// Of so many values of each field the courses are given, and all are counted without times
+    courses: Option<usize>,
     selection: RowFilter,
     time: Option<GroupKey>,
 }
@@ -39,37 +44,84 @@ impl Differing {
     /// Fails on a filter that cannot be compiled.
     pub(in crate::leaf) fn new(query: &DifferencesQuery, only: Option<&[FieldValues]>) -> Result<Self, QueryError> {
         Ok(Self {
-            only: only.map(<[_]>::to_vec),
+            only: only.map(Arc::from),
+            courses: None,
             selection: RowFilter::compile(&query.selection)?,
             time: query.time_key(),
             query: query.clone(),
         })
     }
+
+    /// As [`Self::new`], for the courses of the `most` frequent values.
+    pub(in crate::leaf) fn over_time(query: &DifferencesQuery, most: usize) -> Result<Self, QueryError> {
+        Ok(Self {
+            courses: Some(most),
+            ..Self::new(query, None)?
+        })
+    }
+}
+
+/// What keeps the counts of one thread. The *end* of a key says when spans start, and whether they are selected.
+trait Counter: Send + 'static {
+    /// Adds all members of a source, by the ends of their keys.
+    fn add_all(&mut self, ends: &Coded);
+
+    /// Whether a field need not be looked at any more.
+    fn has_too_many(&self, column: &Column) -> bool;
+
+    /// Adds the spans of a source that have a field.
+    fn add_field(&mut self, column: &Column, tally: &Tally, ends: &KeyList);
+
+    /// Reserves the memory that is used now.
+    fn account(&mut self, context: &QueryContext) -> Result<(), QueryError>;
+
+    /// Whether further sources need another one.
+    fn is_full(&self) -> bool {
+        false
+    }
 }
 
 /// The counts of all fields, and how much memory was reserved for them.
 pub(in crate::leaf) fn count(query: &Arc<Query>, what: Arc<Differing>) -> Result<(Groups, usize), StorageError> {
-    let idle: Arc<Mutex<Vec<Counts>>> = Arc::default();
-    let (asked, done) = (what.clone(), idle.clone());
+    let mut all = Counts::new(&what.query);
+    if let Some(most) = what.courses {
+        let shared_bytes = Arc::default();
+        let new = move |what: &Differing| Courses::new(&what.query, Arc::clone(&shared_bytes));
+        all = Courses::join(&what.query, count_sources(query, &what, new)?, most)?;
+    } else {
+        let new = |what: &Differing| Counts::of_only(&what.query, what.only.clone());
+        for counts in count_sources(query, &what, new)? {
+            all.merge(counts)?;
+        }
+        all.leave_out_too_many();
+    }
+    all.account(&query.context)?;
+    Ok(all.into_groups())
+}
+
+/// What each thread has counted.
+fn count_sources<C: Counter>(
+    query: &Arc<Query>,
+    what: &Arc<Differing>,
+    new: impl Fn(&Differing) -> C + Send + Sync + 'static,
+) -> Result<Vec<C>, StorageError> {
+    let idle: Arc<Mutex<Vec<C>>> = Arc::default();
+    let (what, done) = (what.clone(), idle.clone());
     sources::for_each(query, sources::within(query)?, move |query, reader| {
-        let known = idle.lock().pop();
-        let mut counts = known.unwrap_or_else(|| Counts::new(&asked.query));
-        let added = asked.add(query, reader, &mut counts);
+        let known = idle.lock().extract_if(.., |counts| !counts.is_full()).next();
+        let mut counts = known.unwrap_or_else(|| new(&what));
+        let added = what.add(query, reader, &mut counts);
         counts.account(&query.context)?;
         // Also where the block is damaged: the query may go on without it.
         idle.lock().push(counts);
         added.map(ControlFlow::Continue)
     })?;
-    let mut done = std::mem::take(&mut *done.lock()).into_iter();
-    let mut all = done.next().unwrap_or_else(|| Counts::new(&what.query));
-    done.try_for_each(|counts| all.merge(counts))?;
-    all.account(&query.context)?;
-    Ok(all.into_groups())
+    Ok(std::mem::take(&mut *done.lock()))
 }
 
 impl Differing {
     /// Adds the matching rows of a source.
-    fn add(&self, query: &Query, reader: &mut Reader<'_, '_>, counts: &mut Counts) -> Result<(), StorageError> {
+    fn add(&self, query: &Query, reader: &mut Reader<'_, '_>, counts: &mut impl Counter) -> Result<(), StorageError> {
         let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
             return Ok(());
         };
@@ -84,7 +136,7 @@ impl Differing {
             give_way()?;
             let origins = reader.source().origins(level, &matching)?;
             for (key, tally) in Tally::of_origins(&origins, &members, &ends) {
-                self.add_field(&Column::Attr { level, key }, tally, &ends, counts);
+                counts.add_field(&Column::Attr { level, key }, &tally, &ends.values);
             }
         }
         for column in self.own_fields(reader, &matching)? {
@@ -92,23 +144,11 @@ impl Differing {
             if !counts.has_too_many(&column)
                 && let Some(loaded) = reader.source().load(&column, &matching)?
             {
-                self.add_field(
-                    &column,
-                    Tally::of_column(&column, loaded, &members, &ends),
-                    &ends,
-                    counts,
-                );
+                let tally = Tally::of_column(&column, loaded, &members, &ends);
+                counts.add_field(&column, &tally, &ends.values);
             }
         }
         Ok(())
-    }
-
-    fn add_field(&self, column: &Column, tally: Tally, ends: &Coded, counts: &mut Counts) {
-        match FieldValues::told_apart(self.only.as_deref(), column) {
-            None => {}
-            Some(None) => counts.add_unless_too_many(column, &tally, &ends.values),
-            Some(Some(told_apart)) => counts.add(column, &tally.only(told_apart, ends.values.len()), &ends.values),
-        }
     }
 
     /// What is counted of these rows, beside the attributes that they share.

@@ -91,6 +91,12 @@ impl Tally {
         all
     }
 
+    /// Without the pairs that have no spans.
+    pub(super) fn of(values: KeyList, mut pairs: Vec<Pair>) -> Self {
+        pairs.retain(|pair| pair.spans > 0);
+        Self { values, pairs }
+    }
+
     fn new() -> Self {
         Self {
             values: Coded::nothing(0).values,
@@ -151,6 +157,9 @@ const FEW_VALUES: usize = 1 << 10;
 /// Up to this size, pairs are counted in a table, and otherwise in a map.
 const MAX_TABLE: usize = 1 << 16;
 
+/// A larger table pays, too, where it has at most so many slots for each pair that is added: a map has to be sorted.
+const SLOTS_PER_PAIR: usize = 16;
+
 /// Spans by the codes of a value and of an end.
 enum PairCounts {
     Table { width: usize, spans: Vec<u32> },
@@ -162,7 +171,7 @@ impl PairCounts {
     fn new(values: usize, width: usize, coming: usize) -> Self {
         match values
             .checked_mul(width)
-            .filter(|size| *size <= MAX_TABLE.max(2 * coming))
+            .filter(|size| *size <= MAX_TABLE.max(SLOTS_PER_PAIR * coming))
         {
             Some(size) => Self::Table {
                 width,
