@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { join, parse, part, write } from '../../vtselect/ui/filter/parse.js';
+import { spoken } from '../../vtselect/ui/filter/spoken.js';
 import { compared, conditionOf, fieldOf, queryOf } from '../../vtselect/ui/filter/typed.js';
+import { anyHasWord, hasWord } from '../../vtselect/ui/filter/word.js';
 
 /** @param {string} query */
 const conditions = (query) => parse(query).parts.map((one) => one.condition);
@@ -16,7 +18,7 @@ test('conditions are read and written back', () => {
     'duration:<=1.5s',
     '!status_code:=error',
     'name:~"^a.*\\"b"',
-    'status_message:timeout',
+    'status_message:"in"',
     '"span_attr:http.route":*',
     '!"span_attr:http.route":*',
   ];
@@ -94,7 +96,7 @@ test('what people type is what they mean', () => {
 
 test('LogsQL may have the names that the pages give to fields', () => {
   for (const [typed = '', query] of [
-    ['service:shop', '"resource_attr:service.name":shop'],
+    ['service:shop', '"resource_attr:service.name":"shop"'],
     ['!status:=error', '!status_code:=error'],
     ['http.route:=/a', '"span_attr:http.route":="/a"'],
     ['parent_span_id:*', 'parent_span_id:*'],
@@ -102,4 +104,17 @@ test('LogsQL may have the names that the pages give to fields', () => {
     ['kind:in(2, 5)', 'kind:in(2, 5)'],
   ])
     assert.equal(queryOf(typed, KNOWN).text, query, typed);
+});
+
+test('a word in any field is one chip, whatever signs it has', () => {
+  for (const word of ['timeout', 'a or b', 'say "x" or "y"', 'c:\\temp (1) | *', '库存 #1']) {
+    const text = anyHasWord(['name', 'span_attr:a or b'], word);
+    assert.deepEqual(parse(`${text} !${text} ${hasWord('name', word)}`).parts.map(spoken), [
+      `text has ${word}`,
+      `text has not ${word}`,
+      `name has ${word}`,
+    ]);
+  }
+  for (const other of ['(name:~"(?i)a" or kind:~"(?i)b")', '(name:~"(?i)a" kind:~"(?i)a")', '(name:~"(?i)a.*" or kind:~"(?i)a.*")'])
+    assert.deepEqual(parse(other).parts.map(spoken), [other]);
 });

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timeTicks } from '../../vtselect/ui/shared/chart.js';
-import { places } from '../../vtselect/ui/shared/colour.js';
+import { dealColours, place, places } from '../../vtselect/ui/shared/colour.js';
 import { count, duration, rate, readDuration, share, writeDuration } from '../../vtselect/ui/shared/format.js';
 import { all, is } from '../../vtselect/ui/shared/logsql.js';
 import { set } from '../../vtselect/ui/shared/settings.js';
-import { clock, iso, moment, readRange } from '../../vtselect/ui/shared/time.js';
+import { clock, iso, mistake, moment, readRange } from '../../vtselect/ui/shared/time.js';
 
 set('utc', 'yes');
 const now = Date.parse('2026-01-31T15:00:00Z');
@@ -91,6 +91,19 @@ test('time ranges are read as people write them', () => {
   for (const bad of ['', 'soon', '14:20 to', '2026-01-31T15:00Z - 2026-01-31T14:00Z']) assert.equal(readRange(bad, now), null, bad);
 });
 
+test('of a time that is typed wrongly, the mistake is named', () => {
+  for (const [typed = '', said] of [
+    ['14:00 - 14:20', ''],
+    ['30', 'A length needs a unit, such as 30m, 2h or 7d.'],
+    ['14:00 - 25:61', '“25:61” is no time.'],
+    ['2025-02-30', '“2025-02-30” is no time.'],
+    ['2026-01-31 14:20 - 14:00', 'The end has to be after the begin.'],
+    ['2062-01-31', 'This time has not come yet.'],
+    ['', 'A time is missing.'],
+  ])
+    assert.equal(mistake(typed, now), said, typed);
+});
+
 test('yesterday is the day before, also where it has 23 or 25 hours', () => {
   process.env['TZ'] = 'Europe/Berlin';
   set('utc', 'no');
@@ -120,16 +133,22 @@ test('an axis has each day once, and at its begin, also where clocks are changed
   set('utc', 'yes');
 });
 
-test('services have the same colours everywhere, and differ in one trace', () => {
-  const few = places(['shop', 'cart', 'orders']);
-  assert.deepEqual(places(['orders', 'shop', 'cart', 'shop']), few);
-  assert.equal(new Set(places(Array.from({ length: 12 }, (_, at) => `service-${at}`)).values()).size, 12);
+test('services have the same colours beside whichever others, and twelve all differ', () => {
+  const all = Array.from({ length: 12 }, (_, at) => `service-${at}`);
+  dealColours(all);
+  const colours = all.map(place);
+  assert.equal(new Set(colours).size, 12);
+  dealColours(all.toReversed());
+  assert.deepEqual(
+    all.map((service) => places([service, 'of a file']).get(service)),
+    colours,
+  );
 });
 
 test('LogsQL gets quotes where it needs them', () => {
   assert.equal(is('resource_attr:service.name', 'shop'), '"resource_attr:service.name":=shop');
   assert.equal(is('name', 'GET "/"'), 'name:="GET \\"/\\""');
-  assert.equal(is('name', 'and'), 'name:="and"');
+  assert.equal(is('name', 'and'), 'name:=and');
   assert.equal(all('', 'a or b', '*', 'c'), '(a or b) c');
   assert.equal(all(null, '*'), '*');
 });

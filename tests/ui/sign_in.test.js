@@ -15,6 +15,12 @@ name = "ann"
 password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
 rights = ["select"]
 tenants = ["0:0"]
+
+[[user]]
+name = "collector"
+password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
+rights = ["insert"]
+tenants = ["0:0"]
 `;
 
 /** @type {Awaited<ReturnType<typeof open>>} */
@@ -60,6 +66,22 @@ test('people sign in once, and sign out', async () => {
 
   await page.getByRole('button', { name: 'Menu' }).click();
   await page.getByText('Sign out').click();
+  await form.waitFor();
+});
+
+test('a user who may read nothing is told so once, and can sign out', async () => {
+  const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
+  const form = page.getByRole('dialog', { name: 'Sign in' });
+  await form.getByLabel('Name').fill('collector');
+  await form.getByLabel('Password').fill('open sesame');
+  await page.keyboard.press('Enter');
+  const other = page.getByRole('button', { name: 'Sign in as somebody else' });
+  await other.waitFor();
+  assert.equal(await page.getByText('Your user may not read spans').count(), 1);
+  await page.getByRole('button', { name: 'Menu' }).click();
+  await page.getByRole('button', { name: 'Sign out' }).waitFor();
+  await page.keyboard.press('Escape');
+  await other.click();
   await form.waitFor();
 });
 

@@ -1,5 +1,6 @@
 // Begins the page: the frame, and below it the page that the address names. A page is loaded when it is first needed.
 
+import { about, services } from './shared/about.js';
 import { onUnknownUser } from './shared/api.js';
 import { base, go, path, watch } from './shared/address.js';
 import { fill, make } from './shared/dom.js';
@@ -62,12 +63,28 @@ async function open() {
     return;
   }
   try {
-    const [module] = await Promise.all([/** @type {Promise<PageModule>} */ (import(`./${folder}/page.js`)), style(`${folder}/style.css`)]);
+    const [module] = await Promise.all([
+      /** @type {Promise<PageModule>} */ (import(`./${folder}/page.js`)),
+      style(`${folder}/style.css`),
+      dealColours(),
+    ]);
     if (own === loads) begin(module, { rest: decodeURIComponent(rest.join('/')) }, place);
   } catch (error) {
     if (own === loads) fill(main, notLoaded('This page', error));
   }
   if (own === loads) main.dataset.page = folder;
+  const { refusal } = await about();
+  // Status takes another right than spans do.
+  if (refusal && folder !== 'status') await refuse(refusal, own);
+}
+
+/** One message in place of a page all of whose parts would be refused. @param {string} refusal @param {number} own The load of the page */
+async function refuse(refusal, own) {
+  const { refused } = await import('./frame/sign_in.js');
+  if (own !== loads) return;
+  close();
+  close = () => {};
+  fill(main, refused(refusal));
 }
 
 /** @param {PageModule} module @param {{ rest: string }} what @param {number} place How far down it is to be scrolled */
@@ -81,6 +98,12 @@ function begin(module, what, place) {
     life.abort();
     end?.();
   };
+}
+
+/** Colours depend on which services there are: that has to be known before a page is drawn. */
+async function dealColours() {
+  const [colour, all] = await Promise.all([import('./shared/colour.js'), services()]);
+  colour.dealColours(all);
 }
 
 /** A page without its style sheet is still better than none. @param {string} href */

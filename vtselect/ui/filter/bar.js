@@ -1,13 +1,15 @@
 // The filter of a page as chips, and a field that suggests more of them. It lives in the address: `q`, and `off` for what is switched off.
 
-import { change, get, watch } from '../shared/address.js';
+import { change, get, path, watch } from '../shared/address.js';
 import { fill, icon, make } from '../shared/dom.js';
 import { bind } from '../shared/keys.js';
 import { choice, popup } from '../shared/popup.js';
 import { renew } from '../shared/time.js';
-import { label, shownValue } from './fields.js';
+import { label } from './fields.js';
 import { FilterField } from './field.js';
 import { join, parse, part, write } from './parse.js';
+import { spoken, wordsOf } from './spoken.js';
+import { wordSearch } from './word.js';
 
 /** @typedef {import('./parse.js').Part} Part */
 /** @typedef {import('./parse.js').Condition} Condition */
@@ -19,10 +21,10 @@ export function filter() {
   return { parts, off: parse(get('off')).parts, pipes };
 }
 
-/** @param {Part[]} parts @param {Part[]} [off] */
-export function setFilter(parts, off = filter().off) {
+/** @param {Part[]} parts @param {Part[]} [off] @param {import('../shared/address.js').Changes} [more] What changes with it */
+export function setFilter(parts, off = filter().off, more = {}) {
   renew();
-  change({ q: join(parts, filter().pipes), off: join(off) });
+  change({ q: join(parts, filter().pipes), off: join(off), ...more });
 }
 
 /** Adds a condition to the address' filter, unless it is there. @param {Condition} condition */
@@ -39,11 +41,13 @@ export function addCondition(condition) {
 export function filterBar(about, signal) {
   const chips = make('div', { class: 'chips' });
   const field = new FilterField(
-    about,
-    (added, before) => {
-      const { parts } = filter();
+    { ...about, typed: () => join(filter().parts) || '*' },
+    (added, before, isBeyondRequests) => {
+      const { parts, off } = filter();
       const at = parts.findIndex((one) => one.text === before?.text);
-      setFilter(at < 0 ? [...parts, added] : parts.with(at, added));
+      // Explore counts requests, and would not show what was found.
+      const more = isBeyondRequests && path() === '' ? { of: 'spans' } : {};
+      setFilter(at < 0 ? [...parts, added] : parts.with(at, added), off, more);
     },
     () => {
       const { parts } = filter();
@@ -76,29 +80,11 @@ export function filterBar(about, signal) {
   return make('div', { class: 'filter' }, chips, field.element);
 }
 
-/** What the map asks for when one clicks on calls. */
-const CALLED_BY = /^parent_span_id:in\("resource_attr:service\.name":=(.+) \| fields span_id\)$/;
-
 /** @param {Part} one */
 function said(one) {
-  const { condition } = one;
-  if (!condition) {
-    const caller = CALLED_BY.exec(one.text)?.[1];
-    return caller
-      ? [make('span', { class: 'second' }, 'called by'), make('b', { class: 'cut' }, caller.replace(/^"|"$/g, ''))]
-      : [make('span', { class: 'mono cut' }, one.text)];
-  }
-  const name = make('span', { class: 'second' }, label(condition.field));
-  if (condition.comparison === 'exists') return [name, condition.not ? 'is missing' : 'is there'];
-  return [name, signOf(condition), make('b', { class: 'cut' }, shownValue(condition.field, condition.value))];
-}
-
-const SIGNS = { '=': ['=', '≠'], '~': ['matches', 'does not match'], ':': ['has', 'has not'], exists: ['', ''] };
-
-/** @param {Condition} condition */
-function signOf({ comparison, not }) {
-  if (comparison in SIGNS) return SIGNS[/** @type {keyof typeof SIGNS} */ (comparison)][not ? 1 : 0];
-  return `${not ? 'not ' : ''}${comparison}`;
+  const words = wordsOf(one);
+  if (!words) return [make('span', { class: 'mono cut' }, one.text)];
+  return [make('span', { class: 'second' }, words.name), words.sign, words.value && make('b', { class: 'cut' }, words.value)];
 }
 
 /**
@@ -107,14 +93,17 @@ function signOf({ comparison, not }) {
  */
 function chip(one, acts) {
   const { condition } = one;
+  const search = wordSearch(one.text);
+  const turned = condition ? write({ ...condition, not: !condition.not }) : search && (search.not ? one.text.slice(1) : `!${one.text}`);
   const text = make('button', { type: 'button', title: one.text }, said(one));
   popup(
     text,
     (close) => [
-      condition &&
-        choice(condition.not ? 'Keep only these' : 'Leave these out', () => {
+      search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(label).join(', ')}`),
+      turned &&
+        choice((condition ?? search)?.not ? 'Keep only these' : 'Leave these out', () => {
           close();
-          acts.replace(part(write({ ...condition, not: !condition.not })));
+          acts.replace(part(turned));
         }),
       choice('Change', () => {
         close();
@@ -127,12 +116,15 @@ function chip(one, acts) {
     ],
     'Change this filter',
   );
-  const name = condition ? `${label(condition.field)} ${signOf(condition)} ${condition.value}` : one.text;
   return make(
     'span',
     { class: 'chip' },
     text,
-    make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${name}`, onclick: () => acts.replace(null) }, icon('close')),
+    make(
+      'button',
+      { type: 'button', class: 'second', 'aria-label': `Remove ${spoken(one)}`, onclick: () => acts.replace(null) },
+      icon('close'),
+    ),
   );
 }
 
@@ -147,6 +139,6 @@ function offChip(one, turnOn, remove) {
       said(one),
       make('span', { class: 'unseen' }, 'is switched off'),
     ),
-    make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${one.text}`, onclick: remove }, icon('close')),
+    make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${spoken(one)}`, onclick: remove }, icon('close')),
   );
 }

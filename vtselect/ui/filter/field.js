@@ -1,24 +1,34 @@
-// The field that makes chips: first a field of spans or a value of the usual ones, then how it compares, then the value.
+// The field that makes chips: first a field of spans or a value of the usual ones, then how it compares, then the value. Or a word, in
+// whatever field it is.
 
 import { go, link } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { count } from '../shared/format.js';
 import { SERVICE } from '../shared/logsql.js';
 import { Options } from '../shared/options.js';
+import { say } from '../shared/say.js';
 import { idsIn } from '../frame/ids.js';
 import { isCoded, label, level, shownValue } from './fields.js';
 import { corrected, fieldMeant } from './meant.js';
 import { part, write } from './parse.js';
 import { fields, values } from './suggest.js';
-import { compared, conditionOf, escaped, queryOf } from './typed.js';
+import { compared, conditionOf, queryOf } from './typed.js';
+import { WORDED, anyHasWord, hasWord, wordOf, wordSearch } from './word.js';
+import { placesOf } from './word_places.js';
 
 /** @typedef {import('./parse.js').Part} Part */
 /** @typedef {import('./parse.js').Condition} Condition */
-/** @typedef {{ field: string } | { condition: Condition } | { href: string }} Pick A field wants a value; a condition is whole; a trace opens */
+/** @typedef {{ added: Part, isBeyondRequests?: boolean }} Read `isBeyondRequests`: it was found in spans that are no requests */
+/** @typedef {{ field: string } | { condition: Condition } | Read | { word: string } | { href: string }} Pick A field wants a value; a word has to be found; a trace opens */
 /** @typedef {import('../shared/options.js').Option<Pick>} PickOption */
 
 /** Milliseconds without a key until the server is asked. */
 const PAUSE = 120;
+/** Fewer letters are everywhere, and not worth reading all fields while somebody types. */
+const SHORTEST_WORD = 3;
+
+/** It has a colon behind the field. */
+const LOGSQL = /^[!-]?(("[^"]+"|[\w.]+):\S|[({])/;
 
 export class FilterField {
   #turn = 0;
@@ -26,10 +36,12 @@ export class FilterField {
   #chosen = '';
   /** @type {Part | null} The chip that is being changed */
   #changed = null;
+  /** Ends the search for the word that was typed before. */
+  #searching = new AbortController();
 
   /**
-   * @param {{ within: () => import('./suggest.js').Within, hint: string }} about
-   * @param {(added: Part, before: Part | null) => void} add Takes the place of the chip `before`
+   * @param {{ within: () => import('./suggest.js').Within, typed: () => string, hint: string }} about `typed`: the filter, of any kind of span
+   * @param {(added: Part, before: Part | null, isBeyondRequests: boolean) => void} add Takes the place of the chip `before`
    * @param {() => void} removeLast
    */
   constructor(about, add, removeLast) {
@@ -46,11 +58,11 @@ export class FilterField {
       void this.#suggest();
     });
     this.input.addEventListener('focus', () => void this.#suggest());
-    this.input.addEventListener('blur', () => this.options.close());
+    this.input.addEventListener('blur', () => this.#close());
     this.input.addEventListener('keydown', (event) => {
       if (event.key === 'Escape' && this.#changed) this.#clear();
       if (event.defaultPrevented) return;
-      if (event.key === 'Enter' && this.input.value.trim()) void this.#enter();
+      if (event.key === 'Enter' && this.input.value.trim()) this.#enter();
       else if (event.key === 'Backspace' && !this.input.value) removeLast();
       else if (event.key === 'Escape') this.input.blur();
     });
@@ -61,7 +73,8 @@ export class FilterField {
     const { condition } = one;
     const sign = condition && signOf(condition);
     this.#chosen = condition?.field ?? '';
-    this.input.value = sign ? `${label(condition.field)} ${sign} ` : one.text;
+    const word = wordSearch(one.text)?.word ?? (condition?.comparison === '~' ? wordOf(condition.value) : '');
+    this.input.value = word || (sign ? `${label(condition.field)} ${sign} ` : one.text);
     this.#changed = one;
     this.input.focus();
   }
@@ -70,44 +83,62 @@ export class FilterField {
     this.#changed = null;
     this.#chosen = '';
     this.input.value = '';
+    this.#close();
+  }
+
+  #close() {
+    this.#searching.abort();
     this.options.close();
   }
 
-  /** @param {Part} added */
-  #done(added) {
+  /** @param {Read | Promise<Read>} read */
+  async #done(read) {
     const before = this.#changed;
+    // What is typed from now on is the next filter, also while the server is asked which fields there are.
     this.#clear();
-    this.add(added, before);
+    const { added, isBeyondRequests = false } = await read;
+    this.add(added, before, isBeyondRequests);
   }
 
   /** @param {Pick} pick */
   #pick(pick) {
     if ('href' in pick) return go(pick.href);
-    if ('condition' in pick) return this.#done(part(write(pick.condition)));
+    if ('condition' in pick) return void this.#done({ added: part(write(pick.condition)) });
+    if ('added' in pick) return void this.#done(pick);
+    if ('word' in pick) return void this.#done(this.#anywhere(pick.word));
     this.#chosen = pick.field;
     this.input.value = `${label(pick.field)} ${pick.field === 'duration' ? '>' : '='} `;
     return void this.#suggest();
   }
 
   /** Enter without a choice: what was typed counts. */
-  async #enter() {
+  #enter() {
     const text = this.input.value.trim();
     const trace = traceIn(text);
     if (trace) return go(trace);
-    const [chosen, before] = [this.#chosen, this.#changed];
-    // What is typed from now on is the next filter, also while the server is asked which fields there are.
-    this.#clear();
-    this.add(await this.#read(text, chosen), before);
+    return void this.#done(this.#read(text, this.#chosen));
   }
 
-  /** @param {string} text @param {string} chosen The field that was chosen, if one was @returns {Promise<Part>} */
+  /** @param {string} text @param {string} chosen The field that was chosen, if one was @returns {Promise<Read>} */
   async #read(text, chosen) {
-    // LogsQL has a colon behind the field.
-    if (/^[!-]?(("[^"]+"|[\w.]+):\S|[({])/.test(text)) return part(await corrected(queryOf(text, await this.#known()).text));
+    if (LOGSQL.test(text)) return { added: part(await corrected(queryOf(text, await this.#known()).text)) };
     const typed = compared(text);
-    if (typed) return part(write(await this.#conditionOf(typed, chosen)));
-    if (text.includes('*')) return part(write(conditionOf('name', '=', text, [])));
-    return part(write({ field: 'name', comparison: '~', value: escaped(text), not: false }));
+    if (typed) return { added: part(write(await this.#conditionOf(typed, chosen))) };
+    if (text.includes('*')) return { added: part(write(conditionOf('name', '=', text, []))) };
+    return this.#anywhere(unquoted(text));
+  }
+
+  /** @param {string} word @param {AbortSignal} signal */
+  #placesOf(word, signal) {
+    return placesOf({ query: this.#changed ? '*' : this.about.typed(), range: this.about.within().range }, word, signal);
+  }
+
+  /** The word in the usual fields, and in all others that have it now. @param {string} word @returns {Promise<Read>} */
+  async #anywhere(word) {
+    const found = await this.#placesOf(word, new AbortController().signal).catch(() => null);
+    if (!found) say('Not all fields could be read in time. The word is looked for in names, messages and events.');
+    const having = new Set([...WORDED, ...(found?.fields ?? []).map(({ field }) => field)]);
+    return { added: part(anyHasWord([...having], word)), isBeyondRequests: !found || found.spans > found.requests };
   }
 
   /** Fields that spans have, those of most first. */
@@ -125,6 +156,7 @@ export class FilterField {
 
   async #suggest() {
     const turn = ++this.#turn;
+    this.#searching.abort();
     // Who types fast does not want what the first letters would give.
     await new Promise((done) => setTimeout(done, PAUSE));
     if (turn !== this.#turn) return;
@@ -132,12 +164,29 @@ export class FilterField {
     const typed = compared(text);
     try {
       const found = typed ? await this.#values(typed) : await this.#anything(text.trim());
-      if (turn !== this.#turn || document.activeElement !== this.input) return;
+      if (turn !== this.#turn || document.activeElement !== this.input || text !== this.input.value) return;
       this.options.show(found.options, { first: text.trim() !== '' && found.options.length > 0 && found.sure, hint: found.hint });
+      await this.#addPlaces(found.options);
     } catch {
       // Suggestions are a help; the filter works without.
       if (turn === this.#turn) this.options.close();
     }
+  }
+
+  /** Adds where the word among the options is, which takes longer than all else. @param {PickOption[]} options */
+  async #addPlaces(options) {
+    const at = options.findIndex(({ value }) => 'word' in value);
+    const anywhere = options[at];
+    const word = anywhere && 'word' in anywhere.value ? anywhere.value.word : '';
+    if (!anywhere || word.length < SHORTEST_WORD) return;
+    const { signal } = (this.#searching = new AbortController());
+    const found = await this.#placesOf(word, signal).catch(() => null);
+    if (!found || signal.aborted || !this.options.open) return;
+    const places = found.fields.slice(0, 6).map(({ field, spans, requests }) => ({
+      ...wordOption(label(field), word, { added: part(hasWord(field, word)), isBeyondRequests: spans > requests }),
+      hint: count(spans),
+    }));
+    this.options.show(options.toSpliced(at, 1, { ...anywhere, hint: count(found.spans) }, ...places), { first: true, keep: true });
   }
 
   /** @param {RegExpExecArray} typed */
@@ -164,16 +213,15 @@ export class FilterField {
     };
   }
 
-  /** Services and operations of this name, then fields. @param {string} text */
+  /** Services and operations of this name, fields, and the text as a word. @param {string} text */
   async #anything(text) {
     const trace = traceIn(text);
     if (trace) return { options: [/** @type {PickOption} */ ({ value: { href: trace }, text: 'Open this trace' })], sure: true, hint: '' };
     const within = this.about.within();
-    const [known, services, names, messages] = await Promise.all([
+    const [known, services, names] = await Promise.all([
       fields(within),
       values(within, SERVICE, text),
       text ? values(within, 'name', text) : [],
-      text.length > 2 ? values(within, 'status_message', text) : [],
     ]);
     const some = (/** @type {string} */ field, /** @type {import('./suggest.js').Hit[]} */ hits, /** @type {number} */ most) =>
       hits.slice(0, most).map(
@@ -205,16 +253,23 @@ export class FilterField {
           group: 'Fields, and spans that have them',
         }),
     );
-    const options = [
-      ...failed,
-      ...some(SERVICE, services, text ? 5 : 4),
-      ...some('name', names, 5),
-      ...some('status_message', messages, 3),
-      ...rest,
-    ];
-    return { options, sure: true, hint: options.length ? '' : `Enter finds spans whose name has "${text}"` };
+    const word = text && !text.includes('*') && !LOGSQL.test(text) ? [wordOption('text', unquoted(text), { word: unquoted(text) })] : [];
+    // Who types the begin of a field's name wants that field; `timeout` is a word, also where there is `db.timeout`.
+    const isField = matching.some(({ value }) => label(value).toLowerCase().startsWith(text.toLowerCase()));
+    const others = isField ? [...rest, ...word] : [...word, ...rest];
+    return { options: [...failed, ...some(SERVICE, services, text ? 5 : 4), ...some('name', names, 5), ...others], sure: true, hint: '' };
   }
 }
+
+/** @param {string} text */
+const unquoted = (text) => text.replace(/^"(.+)"$/, '$1');
+
+/** @param {string} where @param {string} word @param {Pick} value @returns {PickOption} */
+const wordOption = (where, word, value) => ({
+  value,
+  text: [make('span', { class: 'second' }, `${where} has `), word],
+  group: 'Spans with this word',
+});
 
 /** A comparison as it is typed; nothing where only LogsQL has it. @param {Condition} condition */
 function signOf({ comparison, not }) {

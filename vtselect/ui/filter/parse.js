@@ -111,8 +111,10 @@ export function write(what) {
   if (what.comparison === 'exists') return `${before}*`;
   // An empty value means that there is none.
   if (what.value === '' && what.comparison === '=') return `${what.not ? '' : '!'}${quote(what.field)}:*`;
+  // Without a sign before it, a word may be the name of a filter, such as `in`.
+  if (what.comparison === ':') return before + JSON.stringify(what.value);
   const value = /^[<>]/.test(what.comparison) && /^[\d.]+[a-zµ]*$/.test(what.value) ? what.value : quote(what.value);
-  return `${before}${what.comparison === ':' ? '' : what.comparison}${value}`;
+  return `${before}${what.comparison}${value}`;
 }
 
 /** @param {Part[]} parts @param {string} [pipes] */

@@ -35,6 +35,7 @@ export function bar(signal) {
   const own = get('tenant');
   watch(() => get('tenant') !== own && location.reload(), signal);
   void import('./drop.js').then((module) => module.acceptFiles(signal));
+  void import('./recent.js').then((module) => module.noteOpened(signal));
   bindFrameKeys(signal);
   const tenant = make('span', {});
   about().then(async (known) => fill(tenant, (await import('./tenant.js')).tenantButton(known)));

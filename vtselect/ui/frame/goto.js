@@ -1,4 +1,4 @@
-// Go to: takes whatever is on the clipboard, or the name of a service or page.
+// Go to: takes whatever is on the clipboard, or the name of a service or page. Offers what was opened last.
 
 import { rows } from '../shared/api.js';
 import { go, link } from '../shared/address.js';
@@ -7,7 +7,11 @@ import { beside, icon, make } from '../shared/dom.js';
 import { SERVICE, is } from '../shared/logsql.js';
 import { count } from '../shared/format.js';
 import { Options } from '../shared/options.js';
+import { fromMs, minute } from '../shared/time.js';
+import { parse } from '../filter/parse.js';
+import { spoken } from '../filter/spoken.js';
 import { idsIn } from './ids.js';
+import { opened } from './recent.js';
 
 /** @typedef {import('../shared/dom.js').Child} Child */
 /** @typedef {import('../shared/options.js').Option<string>} Target */
@@ -103,9 +107,13 @@ class Reader {
 
   /** @param {string} typed @param {number} turn */
   async #names(typed, turn) {
-    const pages = PAGES.filter(([name]) => name.toLowerCase().startsWith(typed)).map(([name, to]) => target(name, 'page', link(to)));
+    const pages = PAGES.filter(([name]) => name.toLowerCase().startsWith(typed)).map(([name, to]) => ({
+      ...target(name, '', link(to)),
+      group: 'Pages',
+    }));
     // What was shown for another text must not be taken for this one.
-    this.#show(pages, 'Reading the names of services …');
+    const last = lastOpened(typed);
+    this.#show(typed ? pages : [...last, ...pages], 'Reading the names of services …');
     const known = await services().catch(() => []);
     if (turn !== this.#turn || this.signal.aborted) return;
     const rank = (/** @type {string} */ name) => name.toLowerCase().indexOf(typed);
@@ -113,26 +121,35 @@ class Reader {
       .filter(({ name }) => rank(name) >= 0)
       .sort((a, b) => Math.sign(rank(a.name)) - Math.sign(rank(b.name)) || b.spans - a.spans)
       .slice(0, 12);
-    const found = matching.map(({ name, spans }) =>
-      target(name, `service, ${count(spans)} spans`, link('', { q: is(SERVICE, name) }), name),
-    );
-    this.#show(
-      typed ? [...found, ...pages] : [...pages, ...found],
-      found.length + pages.length ? '' : 'No service or page has this name, and there is no id in it.',
-    );
+    const found = matching.map(({ name, spans }) => ({
+      ...target(name, `${count(spans)} spans`, link('', { q: is(SERVICE, name) }), name),
+      group: 'Services',
+    }));
+    const all = typed ? [...found, ...pages, ...last] : [...last, ...pages, ...found];
+    this.#show(all, all.length ? '' : 'No service or page has this name, and there is no id in it.');
   }
 
   /** @param {Target[]} targets @param {string} [hint] */
   #show(targets, hint = '') {
     const [first] = targets;
     if (first && this.#awaited === this.#turn) return this.open(first.value);
-    this.options.show(targets, { first: true, hint });
+    this.options.show(targets, { first: true, hint, keep: true });
   }
 }
 
 /** @param {string | Child[]} text @param {string} hint @param {string} href @param {string} [service] @returns {Target} */
 function target(text, hint, href, service) {
   return { value: href, href, hint, text: [service !== undefined && make('span', { class: `mark s${place(service)}` }), text].flat() };
+}
+
+/** Traces and filters whose line has what is typed. @param {string} typed @returns {Target[]} */
+function lastOpened(typed) {
+  return opened().flatMap(({ kind, id, title, href, at }) => {
+    const { parts, pipes } = parse(id);
+    const text = kind === 'trace' ? title : [...parts.map(spoken), pipes].filter(Boolean).join(', ');
+    const hint = `${kind === 'trace' ? `trace ${id.slice(0, 8)}` : 'filter'}, ${minute(fromMs(at))}`;
+    return text.toLowerCase().includes(typed) ? [{ ...target(text, hint, href), group: 'Opened last' }] : [];
+  });
 }
 
 /** @param {Found} id */

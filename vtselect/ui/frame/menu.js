@@ -66,7 +66,7 @@ function panel(close) {
       { hint: 'y' },
     ),
     known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Status of the store'),
-    known?.user && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user }),
+    (known?.user || known?.refusal) && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user ?? '' }),
     known?.version && title(`vt ${known.version}`),
   ];
 }

@@ -4,7 +4,9 @@ import { change, path, watch } from '../shared/address.js';
 import { fill, icon, make } from '../shared/dom.js';
 import { popup } from '../shared/popup.js';
 import { changed } from '../shared/settings.js';
-import { RANGES, between, misread, range, readRange, renew } from '../shared/time.js';
+import { RANGES, between, misread, mistake, range, readRange, renew } from '../shared/time.js';
+
+const EXAMPLES = 'Type 2h, yesterday, since 14:00, 14:00 - 14:20, or 2026-01-31 14:00 - 15:00.';
 
 /** A trace has its own time, and Live is always now. */
 export const hasRange = () => !/^(trace|compare|live|status)\b/.test(path());
@@ -51,20 +53,17 @@ function panel(close) {
     autocomplete: 'off',
     value: now.last ? null : between(now).replace(/ (UTC|[+-]\d\d:\d\d)$/, ''),
   });
-  const error = make(
-    'p',
-    { class: 'popup-title failed', role: 'alert', hidden: true },
-    'Type 2h, 14:00 - 14:20, or two times such as 2026-01-31T14:00Z - 2026-01-31T15:00Z',
-  );
+  const error = make('div', { class: 'range-mistake', role: 'alert' });
   const form = make(
     'form',
     {
       class: 'range-form',
       onsubmit: (/** @type {Event} */ event) => {
         event.preventDefault();
-        const read = readRange(field.value);
-        error.hidden = read !== null;
-        if (read) set(read);
+        const [read, wrong] = [readRange(field.value), mistake(field.value)];
+        if (read && !wrong) return set(read);
+        field.setAttribute('aria-invalid', 'true');
+        return fill(error, make('p', { class: 'failed' }, wrong), make('p', { class: 'second' }, EXAMPLES));
       },
     },
     make('span', { class: 'field' }, field),

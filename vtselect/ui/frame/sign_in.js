@@ -1,7 +1,9 @@
 // Asks who the user is, once for all questions that wait for it. The session lives in a cookie that scripts cannot read.
 
-import { calls } from '../shared/address.js';
+import { calls, get, link } from '../shared/address.js';
 import { make } from '../shared/dom.js';
+import { button, notice, sentence } from '../shared/notice.js';
+import { forget } from './recent.js';
 
 /** @type {Promise<void> | null} */
 let open = null;
@@ -26,7 +28,7 @@ function show(done) {
       body: new URLSearchParams({ name: name.value, password: password.value }),
     }).catch(() => null);
     if (!answer?.ok) {
-      error.textContent = answer ? await answer.text() : 'The server cannot be reached';
+      error.textContent = answer ? sentence(await answer.text()) : 'The server cannot be reached.';
       password.select();
       return;
     }
@@ -58,6 +60,21 @@ function show(done) {
 
 /** Ends the session, and shows the page anew. */
 export async function signOut() {
+  forget();
   await fetch(`${calls()}ui/session`, { method: 'DELETE' });
   location.reload();
+}
+
+/** For a user who may read no spans, or not those of this tenant. @param {string} why As the server says it */
+export function refused(why) {
+  return notice(
+    'You may not see this',
+    make('p', {}, sentence(why)),
+    make(
+      'p',
+      { class: 'row' },
+      button('Sign in as somebody else', () => void signOut()),
+      get('tenant') && make('a', { class: 'button', href: link('', { tenant: null }) }, 'Your own tenant'),
+    ),
+  );
 }

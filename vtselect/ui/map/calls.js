@@ -4,10 +4,10 @@ import { json } from '../shared/api.js';
 import { iso } from '../shared/time.js';
 
 /** @typedef {import('./types.js').Call} Call */
-/** @typedef {{ client: string, server: string, connection: Call['connection'], calls: number, failed: number, p50: number, p95: number }} Row */
+/** @typedef {Omit<Call, 'caller' | 'callee' | 'before'> & { client: string, server: string }} Row */
 
-/** Fewer calls say nothing on what is usual. */
-const LEAST_BEFORE = 20;
+/** The server joins the addresses that a service calls least, and names them `*`. */
+export const OTHER_ADDRESSES = 'other addresses';
 
 /** The question as one takes it along. @param {{ service: string, depth: number }} asked @returns {import('../shared/copy_query.js').Call} */
 export const callOf = ({ service, depth }) => ({ path: 'logsql/calls', params: service ? { service, depth } : {} });
@@ -25,9 +25,9 @@ export async function callsOf({ query, range, service, depth }, signal) {
   const key = (/** @type {Row} */ row) => JSON.stringify([row.client, row.server, row.connection]);
   const old = new Map(/** @type {Row[]} */ (before.value.calls).map((row) => [key(row), row]));
   const calls = /** @type {Row[]} */ (now.value.calls).map((row) => {
-    const earlier = old.get(key(row));
-    const { client: caller, server: callee, ...numbers } = row;
-    return { ...numbers, caller, callee, before: earlier && earlier.calls >= LEAST_BEFORE ? earlier.p95 : 0 };
+    const { client: caller, server, ...numbers } = row;
+    const callee = server === '*' && row.connection === 'to_outside' ? OTHER_ADDRESSES : server;
+    return { ...numbers, caller, callee, before: old.get(key(row)) ?? null };
   });
   return { calls, partial: now.partial };
 }

@@ -1,136 +1,149 @@
 // Draws the map: services as boxes, calls as lines as wide as their rate, with their numbers above them in columns.
 
-import { link } from '../shared/address.js';
-import { places } from '../shared/colour.js';
+import { get, link } from '../shared/address.js';
+import { place } from '../shared/colour.js';
 import { make, svg } from '../shared/dom.js';
 import { duration, isolated, rate, share } from '../shared/format.js';
 import { SERVICE, lacks } from '../shared/logsql.js';
+import { hasWords } from '../shared/name_finder.js';
+import { OTHER_ADDRESSES } from './calls.js';
+import { columnsOf, piecesOf } from './columns.js';
+import { layout } from './layout.js';
 import { callsLink } from './link.js';
-import { isSlow, stateOf } from './state.js';
+import { isSlow, stateOf, waitsLonger } from './state.js';
 
-/** @typedef {import('./types.js').Layout} Layout */
 /** @typedef {import('./types.js').Line} Line */
 /** @typedef {import('./types.js').Box} Box */
-
-const NUMBERS = 156;
-const HEAD = 28;
-/** The least room for a line to go up or down. */
-const BEND = 40;
+/** @typedef {import('./columns.js').Columns} Columns */
 
 /**
- * @param {Layout} layout
- * @param {{ width: number, seconds: number, centre: string }} about
+ * @param {import('./types.js').Graph} graph
+ * @param {{ width: number, seconds: number, centre: string, silent: Set<string> }} about `silent` record no spans, and have no colour
  */
-export function drawMap(layout, { width, seconds, centre }) {
-  const steps = Math.max(1, layout.levels - 1);
-  const box = Math.round(Math.min(152, Math.max(96, (width - steps * (NUMBERS + BEND)) / layout.levels)));
-  // Where there are many levels the map is wider than the window.
-  const step = Math.max(box + NUMBERS + BEND, (width - box) / steps);
-  const whole = layout.levels > 1 ? step * (layout.levels - 1) + box : width;
-  const left = (/** @type {Box} */ one) => one.x * step;
-  const most = Math.max(1, ...layout.lines.map((line) => line.call.calls));
-  const thick = (/** @type {Line} */ line) => 1 + 9 * Math.sqrt(line.call.calls / most);
-  // What records no spans has no colour.
-  const silent = new Set(
-    layout.lines.flatMap(({ call }) =>
-      call.connection === 'from_outside'
-        ? [call.caller]
-        : call.connection === 'database' || call.connection === 'to_outside'
-          ? [call.callee]
-          : [],
-    ),
-  );
-  const colours = places(layout.boxes.map((one) => one.service).filter((service) => !silent.has(service)));
-  const paths = layout.lines.map((line) => {
-    // It begins where the name ends, which covers it.
-    const [x1, x2] = [left(line.from) + (line.from.level < 0 || line.from.service === centre ? box : 8), left(line.to)];
-    // It is level where its numbers stand.
-    const [flat1, flat2] = line.to.level <= 0 && centre ? [x1 + NUMBERS, x2] : [left(line.from) + box, x2 - NUMBERS];
-    const bend = (flat1 + flat2) / 2;
-    return svg('path', {
-      class: stateOf(line.call),
-      'stroke-width': thick(line).toFixed(1),
-      d: `M${x1} ${line.fromY}H${flat1}C${bend} ${line.fromY} ${bend} ${line.toY} ${flat2} ${line.toY}H${x2}`,
-    });
-  });
-  const numbers = layout.lines.map((line) => {
-    const before = line.to.level <= 0 && centre !== '';
-    return numbersOf(
-      line,
-      before ? left(line.from) + box + 4 : left(line.to) - NUMBERS,
-      (before ? line.fromY : line.toY) - thick(line) / 2,
-      seconds,
-    );
-  });
-  const drawing = make(
-    'div',
-    { class: 'map-inner', style: { width: `${whole}px`, height: `${layout.height + HEAD}px` } },
-    heads(layout, centre).map(({ at, before }) =>
-      make(
-        'span',
-        { class: 'numbers titles', style: { left: `${before ? at * step + box + 4 : at * step - NUMBERS}px` } },
-        ['per s', 'failed', '95 % in'].map((text) => make('span', {}, text)),
-      ),
-    ),
+export function drawMap(graph, { width, seconds, centre, silent }) {
+  const columns = columnsOf(graph, width);
+  const { boxes, lines, height } = layout(graph, columns.rows, columns.wrapped);
+  const most = Math.max(1, ...lines.map((line) => line.edge.calls));
+  const thick = (/** @type {Line} */ line) => 1 + (graph.isDense ? 3 : 7) * Math.sqrt(line.edge.calls / most);
+  // What is worst lies on top.
+  const paths = new Map(lines.toReversed().map((line) => [line, pathOf(line, columns, thick(line))]));
+  const drawing = svg('svg', { width: columns.width, height, 'aria-hidden': 'true' }, [...paths.values()]);
+  /** Lets the lines of a box stand out. @param {Box | null} box */
+  const light = (box) => {
+    drawing.classList.toggle('dim', box !== null);
+    for (const [line, path] of paths) path.classList.toggle('lit', line.from === box || line.to === box);
+  };
+  const numbered = lines.filter((line) => line.numbers).sort((a, b) => a.to.column - b.to.column || a.toY - b.toY);
+  const titles = [...new Set(numbered.map((line) => leftOfNumbers(line, columns)))].map((left) =>
     make(
-      'div',
-      { class: 'map-body' },
-      svg('svg', { width: whole, height: layout.height, 'aria-hidden': 'true' }, paths),
-      numbers,
-      layout.boxes.map((one) => boxOf(one, left(one), box, centre, colours.get(one.service))),
+      'span',
+      { class: 'numbers titles', style: { left: `${left}px` }, 'aria-hidden': 'true' },
+      ['per s', 'failed', '95 % in'].map((text) => make('span', {}, text)),
     ),
   );
-  return make('div', { class: 'map scroll' }, drawing);
+  const body = make(
+    'div',
+    { class: 'map-body', style: { height: `${height}px` } },
+    drawing,
+    numbered.flatMap((line) => numbersOf(line, leftOfNumbers(line, columns), thick(line), seconds)),
+    boxes.map((box) => boxOf(box, columns, { centre, isSilent: silent.has(box.name), light })),
+  );
+  const inner = make('div', { class: `map-inner rows-${columns.rows}`, style: { width: `${columns.width}px` } }, titles, body);
+  return make('div', { class: 'map scroll' }, inner);
 }
 
-/** Titles stand once above each column of numbers. @param {Layout} layout @param {string} centre */
-function heads(layout, centre) {
-  const at = new Map();
-  for (const { from, to } of layout.lines) {
-    const before = centre !== '' && to.level <= 0;
-    at.set(before ? `< ${from.x}` : `> ${to.x}`, { at: before ? from.x : to.x, before });
-  }
-  return [...at.values()];
+/** @param {number} column @param {Columns} columns */
+const sidesOf = (column, { lefts, widths }) => ({ left: lefts[column] ?? 0, right: (lefts[column] ?? 0) + (widths[column] ?? 0) });
+
+/** @param {Line} line @param {Columns} columns */
+const leftOfNumbers = ({ from, to, numbers }, columns) =>
+  numbers === 'from' ? sidesOf(from.column, columns).right : sidesOf(to.column, columns).left - columns.numbers;
+
+/** It is level beside names and numbers, and goes up or down in the room between them. @param {Line} line @param {Columns} columns @param {number} thick */
+function pathOf({ edge, from, to, via, fromY, toY }, columns, thick) {
+  const isLeft = from.level < 0;
+  const ys = [fromY, ...via.map(({ y }) => y), toY].map((y) => y.toFixed(1));
+  const bends = ys.slice(1).map((y, at) => {
+    const begin = sidesOf(from.column + at, columns).right + (isLeft ? columns.numbers : 0);
+    const end = sidesOf(from.column + at + 1, columns).left - (isLeft ? 0 : columns.numbers);
+    return `H${begin}C${(begin + end) / 2} ${ys[at]} ${(begin + end) / 2} ${y} ${end} ${y}`;
+  });
+  // It begins and ends below the names, which cover it.
+  const [first, last] = [sidesOf(from.column, columns), sidesOf(to.column, columns)];
+  return svg('path', {
+    class: `${stateOf(edge.call)} ${edge.call.connection}`,
+    'stroke-width': thick.toFixed(1),
+    d: `M${isLeft ? first.right : first.left + 8} ${ys[0]}${bends.join('')}H${to.level < 0 ? last.right - 8 : last.left}`,
+  });
 }
 
-/** @param {Line} line @param {number} x @param {number} y @param {number} seconds */
-function numbersOf({ call, from, to }, x, y, seconds) {
-  const state = stateOf(call);
-  const part = call.calls ? call.failed / call.calls : 0;
-  const isJoined = from.joined.length + to.joined.length > 0;
-  const unseen = (/** @type {string} */ text) => make('span', { class: 'unseen' }, text);
-  const cells = [
-    make('span', {}, unseen(`${call.caller} calls ${call.callee}: `), rate(call.calls / seconds), unseen(' per second, ')),
-    make(state === 'bad' ? 'b' : 'span', { class: state === 'bad' ? 'failed' : 'second' }, share(part), unseen(' failed, 95 % under ')),
-    make(isSlow(call) ? 'b' : 'span', { class: isSlow(call) ? 'warning' : '' }, duration(call.p95)),
-  ];
-  const props = {
-    class: 'numbers',
-    style: { left: `${x}px`, top: `${y}px` },
-    title: `${isolated(call.caller)} → ${isolated(call.callee)}`,
-  };
-  if (isJoined) return make('span', props, cells);
-  return make('a', { ...props, href: callsLink(call) }, cells);
-}
+/** @param {string} text */
+const unseen = (text) => make('span', { class: 'unseen' }, text);
 
-/** @param {Box} one @param {number} x @param {number} width @param {string} centre @param {number | undefined} colour */
-function boxOf(one, x, width, centre, colour) {
-  const style = {
-    left: `${x}px`,
-    top: `${one.y}px`,
-    height: `${one.height}px`,
-    [one.level < 0 || one.service === centre ? 'width' : 'max-width']: `${width}px`,
-  };
-  const side = one.level < 0 ? 'left' : '';
-  if (one.joined.length) return make('span', { class: `node ${side}`, style, title: one.joined.join(', ') }, `${one.joined.length} more`);
-  return make(
+/** Those above a line, and below it how long messages wait. @param {Line} line @param {number} left @param {number} thick @param {number} seconds */
+function numbersOf({ edge, numbers, fromY, toY }, left, thick, seconds) {
+  const { call, pairs, calls } = edge;
+  const y = numbers === 'from' ? fromY : toY;
+  const isBad = stateOf(call) === 'bad';
+  const who = `${isolated(call.caller)} → ${isolated(call.callee)}`;
+  const above = make(
     'a',
     {
-      class: `node ${colour === undefined ? '' : `s${colour}`} ${side} ${one.service === centre ? 'centre' : ''}`,
-      style,
-      href: one.service ? link('map', { service: one.service }) : link('', { q: lacks(SERVICE) }),
-      title: one.service,
+      class: 'numbers',
+      style: { left: `${left}px`, top: `${y - thick / 2}px`, '--thick': `${thick}px` },
+      title: pairs > 1 ? `Of ${pairs} pairs, failures and time are those of ${who}` : who,
+      href: callsLink(call),
     },
-    make('b', {}, one.service || 'without a name'),
+    make(
+      'span',
+      {},
+      unseen(`${call.caller} calls ${call.callee}${pairs > 1 ? ', among others' : ''}: `),
+      rate(calls / seconds),
+      unseen(' per second, '),
+    ),
+    make(isBad ? 'b' : 'span', { class: isBad ? 'failed' : 'second' }, share(call.failed / call.calls), unseen(' failed, 95 % under ')),
+    make(isSlow(call) ? 'b' : 'span', { class: isSlow(call) ? 'warning' : '' }, duration(call.p95)),
   );
+  if (call.wait_p95 === undefined) return [above];
+  const isLong = waitsLonger(call);
+  const below = make(
+    'span',
+    { class: 'waits second', style: { left: `${left}px`, top: `${y + thick / 2}px` } },
+    make(isLong ? 'b' : 'span', { class: isLong ? 'warning' : '' }, `waits ${duration(call.wait_p95)}`),
+    isLong && make('span', { class: 'usual' }, `, was ${duration(call.before?.wait_p95 ?? 0)}`),
+  );
+  return [above, below];
+}
+
+/** @param {Box} box @param {Columns} columns @param {{ centre: string, isSilent: boolean, light: (box: Box | null) => void }} about */
+function boxOf(box, columns, { centre, isSilent, light }) {
+  const { left, right } = sidesOf(box.column, columns);
+  const isService = box.kind === 'service';
+  const kinds = [
+    isService && !isSilent && `s${place(box.name)}`,
+    box.level < 0 && 'left',
+    centre && box.id === centre && 'centre',
+    (box.isRepeated || (isService && isSilent)) && 'faint',
+  ];
+  const isFound = get('find').trim() && [box.name, ...box.members].some((name) => hasWords(name, get('find')));
+  const href = linkOf(box);
+  const props = {
+    class: ['node', box.kind, ...kinds].filter(Boolean).join(' '),
+    style: { left: `${left}px`, top: `${box.y}px`, height: `${box.height}px`, '--width': `${right - left}px` },
+    href,
+    title: isService ? box.name : box.members.join(', '),
+    onmouseenter: () => light(box),
+    onmouseleave: () => light(null),
+    onfocus: () => light(box),
+    onblur: () => light(null),
+  };
+  const text = piecesOf(box).flatMap((piece, at) => [at > 0 && make('wbr'), piece]);
+  return make(href ? 'a' : 'span', props, make('b', {}, isFound ? make('mark', {}, text) : text));
+}
+
+/** @param {Box} box */
+function linkOf({ kind, name }) {
+  if (kind === 'more' || name === OTHER_ADDRESSES) return null;
+  if (kind === 'group') return link('map', { ...Object.fromEntries(new URLSearchParams(location.search)), open: name });
+  return name ? link('map', { service: name, q: get('q') }) : link('', { q: lacks(SERVICE) });
 }

@@ -1,79 +1,123 @@
-// Gives boxes and lines their places, so that few lines cross. Pure.
+// Gives boxes and lines their places, so that few lines cross, and none crosses a name or a number. Pure.
+
+import { stateOf } from './state.js';
 
 /** @typedef {import('./types.js').Box} Box */
 /** @typedef {import('./types.js').Line} Line */
-/** @typedef {import('./types.js').Layout} Layout */
+/** @typedef {import('./types.js').Place} Place */
 
-/** Each line has room for its numbers. */
-const SLOT = 24;
-const LEAST = 40;
-const GAP = 20;
+const ROW = 16;
 
 /**
- * @param {import('./graph.js').Graph} graph
- * @param {number} room The height there is
- * @returns {Layout} `x` of a box is its level, counted from the first
+ * @param {import('./types.js').Graph} graph
+ * @param {number} rows How many the numbers of a line take: the first is above it
+ * @param {Set<string>} [wrapped] Boxes whose names take two rows
+ * @returns {import('./types.js').Layout}
  */
-export function layout({ nodes, edges, back }, room) {
-  const levels = [...new Set([...nodes.values()].map((node) => node.level))].sort((a, b) => a - b);
-  const first = levels[0] ?? 0;
-  const count = nodes.size ? (levels.at(-1) ?? 0) - first + 1 : 0;
+export function layout({ nodes, edges, isDense }, rows, wrapped = new Set()) {
+  const first = Math.min(0, ...[...nodes.values()].map((node) => node.level));
   /** @type {Map<string, Box>} */
-  const boxes = new Map([...nodes.values()].map((node) => [node.id, { ...node, x: node.level - first, y: 0, height: LEAST }]));
+  const boxes = new Map([...nodes.values()].map((node) => [node.id, { ...node, column: node.level - first, y: 0, height: 0 }]));
+  /** @type {Map<string, Place>} */
+  const lanes = new Map();
   /** @type {Line[]} */
   const lines = edges.flatMap((edge) => {
     const [from, to] = [boxes.get(edge.from), boxes.get(edge.to)];
-    return from && to ? [{ call: edge.call, from, to, fromY: 0, toY: 0 }] : [];
+    if (!from || !to) return [];
+    // The end that is further from the middle.
+    const outer = from.level < 0 ? 'from' : 'to';
+    const via = Array.from({ length: to.column - from.column - 1 }, (_, at) => lane(lanes, edge[outer], from.column + 1 + at));
+    return [{ edge, from, to, via, fromY: 0, toY: 0, numbers: isDense && !stateOf(edge.call) ? null : outer }];
   });
-  for (const box of boxes.values()) {
-    const most = Math.max(lines.filter((line) => line.from === box).length, lines.filter((line) => line.to === box).length);
-    box.height = Math.max(LEAST, most * SLOT);
+  const room = roomOf(rows, isDense);
+  const ends = [...boxes.values()].flatMap((box) => ENDS.map((end) => ({ box, end, own: lines.filter((line) => line[end] === box) })));
+  for (const { box, end, own } of ends)
+    box.height = Math.max(box.height, isDense && !wrapped.has(box.id) ? 20 : 36, extent(own, end, room));
+  const height = arrange([...boxes.values(), ...lanes.values()], lines, isDense ? 6 : 20);
+  for (const { box, end, own } of ends) slots(box, end, own, room);
+  return { boxes: [...boxes.values()], lines, height };
+}
+
+const ENDS = /** @type {const} */ (['from', 'to']);
+
+/** @param {number[]} numbers */
+const sum = (numbers) => numbers.reduce((all, one) => all + one, 0);
+
+/** Lines that pass a column on their way to the same box share a lane there. @param {Map<string, Place>} lanes @param {string} box @param {number} column */
+function lane(lanes, box, column) {
+  const key = `${column}\n${box}`;
+  const found = lanes.get(key) ?? { column, y: 0, height: 2 };
+  lanes.set(key, found);
+  return found;
+}
+
+/** What a line needs above and below itself at one of its ends. @param {number} rows @param {boolean} isDense @returns {(line: Line, end: 'from' | 'to') => [number, number]} */
+function roomOf(rows, isDense) {
+  const bare = isDense ? 2 : 6;
+  return (line, end) =>
+    line.numbers === end ? [ROW + 6, 6 + ROW * (rows - (line.edge.call.wait_p95 === undefined ? 1 : 0))] : [bare, bare];
+}
+
+/** Puts each near those that it is connected with. @param {Place[]} places @param {Line[]} lines @param {number} gap @returns {number} The height that they take */
+function arrange(places, lines, gap) {
+  /** @type {Map<Place, Place[]>} */
+  const near = new Map(places.map((place) => [place, []]));
+  for (const { from, via, to } of lines) {
+    [...via, to].reduce((/** @type {Place} */ left, right) => {
+      near.get(left)?.push(right);
+      near.get(right)?.push(left);
+      return right;
+    }, from);
   }
-  const columns = Array.from({ length: count }, (_, at) => [...boxes.values()].filter((box) => box.x === at));
-  const needed = Math.max(120, ...columns.map((column) => column.reduce((sum, box) => sum + box.height + GAP, 0)));
-  const height = Math.max(needed, Math.min(room, needed * 1.5));
-  for (const column of columns) place(column, height);
-  // Each goes near those that it talks to; a few rounds are enough.
-  for (let round = 0; round < 6; round++) {
-    for (const column of round % 2 ? columns.toReversed() : columns) {
-      const near = new Map(column.map((box) => [box, middle(box, lines)]));
-      column.sort((a, b) => (near.get(a) ?? 0) - (near.get(b) ?? 0));
-      place(column, height);
+  const columns = [...new Set(places.map(({ column }) => column))].sort((a, b) => a - b);
+  const stacks = columns.map((column) => places.filter((place) => place.column === column));
+  for (const stack of stacks) pile(stack, () => 0, gap);
+  // A few rounds are enough.
+  for (let round = 0; round < 9; round++) {
+    for (const stack of round % 2 ? stacks.toReversed() : stacks) {
+      const wished = new Map(stack.map((place) => [place, mean(near.get(place) ?? []) ?? place.y]));
+      const wish = (/** @type {Place} */ place) => wished.get(place) ?? 0;
+      stack.sort((a, b) => wish(a) - wish(b));
+      pile(stack, wish, gap);
     }
   }
-  slots(lines);
-  return { boxes: [...boxes.values()], lines, back, levels: count, first, height };
+  const top = Math.min(...places.map((place) => place.y - place.height / 2)) - ROW;
+  for (const place of places) place.y -= top;
+  return Math.max(0, ...places.map((place) => place.y + place.height / 2)) + ROW;
 }
 
-/** Spreads a column over the height. @param {Box[]} column @param {number} height */
-function place(column, height) {
-  const gap = (height - column.reduce((sum, box) => sum + box.height, 0)) / column.length;
-  let y = gap / 2;
-  for (const box of column) {
-    box.y = y + box.height / 2;
-    y += box.height + gap;
-  }
+/** @param {Place[]} places */
+const mean = (places) => (places.length ? sum(places.map(({ y }) => y)) / places.length : undefined);
+
+/** Below each other, and as near to their wishes as that allows: midway between giving way downwards and upwards. @param {Place[]} stack @param {(place: Place) => number} wish @param {number} gap */
+function pile(stack, wish, gap) {
+  /** @param {Place[]} order @param {1 | -1} down */
+  const pushed = (order, down) => {
+    let free = -Infinity;
+    return order.map((place) => {
+      const y = Math.max(down * wish(place), free + place.height / 2);
+      free = y + place.height / 2 + gap;
+      return down * y;
+    });
+  };
+  const [lower, upper] = [pushed(stack, 1), pushed(stack.toReversed(), -1).reverse()];
+  stack.forEach((place, at) => (place.y = ((lower[at] ?? 0) + (upper[at] ?? 0)) / 2));
 }
 
-/** The mean place of a box' neighbours. @param {Box} box @param {Line[]} lines */
-function middle(box, lines) {
-  const ys = lines.flatMap((line) => (line.from === box ? [line.to.y] : line.to === box ? [line.from.y] : []));
-  return ys.length ? ys.reduce((sum, y) => sum + y, 0) / ys.length : box.y;
+/** The height that lines take at a box. A single one points at its name. @param {Line[]} lines @param {'from' | 'to'} end @param {ReturnType<typeof roomOf>} room */
+function extent(lines, end, room) {
+  const rooms = lines.flatMap((line) => room(line, end));
+  return lines.length === 1 ? 2 * Math.max(...rooms) : sum(rooms);
 }
 
-/** Lines leave and reach a box below each other, in the order of their other ends. @param {Line[]} lines */
-function slots(lines) {
-  for (const [end, other, slot] of /** @type {const} */ ([
-    ['from', 'to', 'fromY'],
-    ['to', 'from', 'toY'],
-  ])) {
-    for (const box of new Set(lines.map((line) => line[end]))) {
-      const group = lines.filter((line) => line[end] === box);
-      group.sort((a, b) => a[other].y - b[other].y);
-      const step = Math.min(SLOT, box.height / group.length);
-      group.forEach((line, at) => {
-        line[slot] = box.y + (at - (group.length - 1) / 2) * step;
-      });
-    }
+/** Lines leave and reach a box below each other, in the order in which they go on. @param {Box} box @param {'from' | 'to'} end @param {Line[]} lines @param {ReturnType<typeof roomOf>} room */
+function slots(box, end, lines, room) {
+  const onwards = (/** @type {Line} */ line) => (end === 'from' ? (line.via[0] ?? line.to) : (line.via.at(-1) ?? line.from)).y;
+  const sorted = lines.toSorted((a, b) => onwards(a) - onwards(b));
+  let y = box.y - extent(sorted, end, room) / 2;
+  for (const line of sorted) {
+    const [above, below] = room(line, end);
+    line[`${end}Y`] = lines.length === 1 ? box.y : y + above;
+    y += above + below;
   }
 }

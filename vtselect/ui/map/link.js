@@ -4,15 +4,29 @@ import { link } from '../shared/address.js';
 import { SERVICE, all, is } from '../shared/logsql.js';
 import { filter } from '../filter/bar.js';
 import { join } from '../filter/parse.js';
-import { stateOf } from './state.js';
+import { OTHER_ADDRESSES } from './calls.js';
+import { isSlow, stateOf } from './state.js';
 
 /** @typedef {import('./types.js').Call} Call */
 
 /** By these a span names what it calls, if that records no spans. */
-const NAMED_BY = ['peer.service', 'server.address', 'network.peer.address', 'db.namespace', 'db.name', 'db.system.name', 'db.system'];
+const NAMED_BY = [
+  'peer.service',
+  'service.peer.name',
+  'server.address',
+  'network.peer.address',
+  'db.namespace',
+  'db.name',
+  'db.system.name',
+  'db.system',
+];
 
-/** @param {Pick<Call, 'caller' | 'callee' | 'connection'>} call */
-export function callsFilter({ caller, callee, connection }) {
+/** @param {Call} call */
+function callsFilter({ caller, callee, connection, unanswered, failed }) {
+  const clients = `${is(SERVICE, caller)} kind:=3`;
+  if (callee === OTHER_ADDRESSES) return `${clients} "span_attr:server.address":*`;
+  // The callee's spans would not show what failed.
+  if (unanswered && failed > 0 && unanswered.calls >= failed / 2) return `${clients} ${is('span_attr:server.address', unanswered.address)}`;
   switch (connection) {
     case 'from_outside':
       return `${is(SERVICE, callee)} !parent_span_id:*`;
@@ -26,12 +40,11 @@ export function callsFilter({ caller, callee, connection }) {
 
 /** @param {Call} call */
 export function callsLink(call) {
-  const state = stateOf(call);
   // A service may record what it was called for as any kind of span.
-  const isRequest = call.connection === 'from_outside' || call.caller === call.callee;
+  const isRequest = call.connection === 'from_outside' || (call.caller === call.callee && call.connection === 'messaging');
   return link('', {
     q: all(callsFilter(call), join(filter().parts)),
     of: isRequest ? null : 'spans',
-    select: state === 'bad' ? 'failed' : state === 'slow' ? 'slowest' : null,
+    select: stateOf(call) === 'bad' ? 'failed' : isSlow(call) ? 'slowest' : null,
   });
 }

@@ -1,10 +1,11 @@
-// Map: a service between its callers and callees, or the busiest services and their calls. The same as a table, one switch away.
+// Map: a service between its callers and callees, or all services and their calls. The same as a table, one switch away.
 
 import { change, get, link, watch } from '../shared/address.js';
-import { fill, icon, make } from '../shared/dom.js';
-import { counted, isolated } from '../shared/format.js';
+import { fill, make } from '../shared/dom.js';
+import { count, counted } from '../shared/format.js';
 import { latestUnlessHere } from '../shared/latest.js';
 import { SERVICE, all, is } from '../shared/logsql.js';
+import { hasWords, nameFinder } from '../shared/name_finder.js';
 import { button, notice } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { walkRows } from '../shared/rows.js';
@@ -13,166 +14,160 @@ import { filter, filterBar } from '../filter/bar.js';
 import { join } from '../filter/parse.js';
 import { copyQuery } from '../shared/copy_query.js';
 import { callOf, callsOf } from './calls.js';
+import { asTable, chipOf, controls, steps } from './controls.js';
 import { drawMap } from './draw.js';
-import { graph } from './graph.js';
-import { layout } from './layout.js';
-import { callTable } from './table.js';
+import { MOST_BOXES, graph } from './graph.js';
+import { byName, byNamespace } from './groups.js';
+import { stateOf } from './state.js';
+import { callTable, silentOf } from './table.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
 /** @typedef {import('./types.js').Call} Call */
-
-/** Without a service in the middle. */
-const BUSIEST = 30;
+/** @typedef {import('./groups.js').Groups} Groups */
+/** @typedef {{ calls: Call[], namespaces: Groups, instead: HTMLElement[] }} Found `instead`: what to do where there is nothing at all at this time */
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, { signal }) {
-  const controls = make('div', { class: 'row map-controls' });
-  const middle = make('span', {});
+  const [middle, buttons] = [make('span', {}), make('div', { class: 'contents' })];
   const part = new Part(make('div', { class: 'map-part' }), signal);
   const within = () => ({ query: query(), range: range() });
   fill(
     root,
-    make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Count only calls that match' }, signal), controls),
+    make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Count only calls that match' }, signal)),
+    make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons),
     part.element,
   );
   walkRows(part.element, 'a.whole, a.numbers', signal);
-  /** @type {Call[]} */
-  let calls = [];
-  /** @type {HTMLElement[]} Where there is nothing at all at this time: what to do */
-  let instead = [];
+  /** @type {Found | null} What was asked for last: an answer that is to come, or that failed, is no map without calls */
+  let found = null;
   let asked = '';
-  /** Whether these are the calls that were asked for last: an answer that is to come, or that failed, is no map without calls. */
-  let isAnswered = false;
   const show = () => {
-    if (isAnswered) drawCalls(part.body, calls, instead);
+    const taken = async () => ({ query: query(), asked: { filter: query(), typed: query(), range: range() } });
+    fill(buttons, controls(groupingOf(found?.calls ?? [])), copyQuery(taken, callOf(question())));
+    if (found) fill(part.body, content(found, part.body.clientWidth - 32));
   };
   const draw = () => {
     const now = question();
     document.title = now.service ? `${now.service} · Map` : 'Map';
-    fill(
-      middle,
-      now.service &&
-        make(
-          'span',
-          { class: 'chip' },
-          make('span', {}, make('span', { class: 'second' }, 'service'), make('b', { class: 'cut' }, now.service)),
-          make(
-            'button',
-            { type: 'button', class: 'second', 'aria-label': 'Show all services', onclick: () => change({ service: null }) },
-            icon('close'),
-          ),
-        ),
-    );
-    drawControls(controls);
-    const key = [now.query, now.range.from, now.range.to, now.service, now.depth].join('\n');
-    if (key === asked) return show();
-    asked = key;
-    isAnswered = false;
-    return void part.show(
-      async (stop) => {
-        const found = await callsOf(now, stop);
-        const spans = all(now.query, now.service && is(SERVICE, now.service));
-        return { ...found, instead: found.calls.length ? [] : await latestUnlessHere(spans, now.range, stop) };
-      },
-      (found) => {
-        ({ calls, instead } = found);
-        isAnswered = true;
-        show();
-      },
-    );
+    fill(middle, chipOf('service', 'service', 'Show all services'));
+    const key = [now.query, now.range.from, now.range.to, now.service, now.depth, now.hasNamespaces].join('\n');
+    if (key !== asked) {
+      [asked, found] = [key, null];
+      void part.show(
+        (stop) => ask(now, stop),
+        (answer) => {
+          found = answer;
+          show();
+        },
+      );
+    }
+    show();
   };
   draw();
   watch(draw, signal);
-  const resized = () => {
-    drawControls(controls);
-    show();
-  };
-  window.addEventListener('resize', resized, { signal });
+  window.addEventListener('resize', show, { signal });
 }
 
 const query = () => join(filter().parts) || '*';
-/** @param {'callers' | 'callees'} side */
-const steps = (side) => Math.min(3, Math.max(1, Number(get(side)) || (side === 'callees' ? 2 : 1)));
 
-const question = () => ({ query: query(), range: range(), service: get('service'), depth: Math.max(steps('callers'), steps('callees')) });
+const question = () => ({
+  query: query(),
+  range: range(),
+  service: get('service'),
+  depth: Math.max(steps('callers'), steps('callees')),
+  hasNamespaces: get('group') === 'namespace',
+});
 
-/** A phone has no room for the map: it is shown where somebody asks for it. */
-const asTable = () => (get('view') ? get('view') === 'table' : window.innerWidth <= 760);
+/** @param {ReturnType<typeof question>} now @param {AbortSignal} signal */
+async function ask(now, signal) {
+  const [found, namespaces] = await Promise.all([callsOf(now, signal), now.hasNamespaces ? byNamespace(now.range, signal) : new Map()]);
+  const spans = all(now.query, now.service && is(SERVICE, now.service));
+  return { ...found, namespaces, instead: found.calls.length ? [] : await latestUnlessHere(spans, now.range, signal) };
+}
 
-/** @param {HTMLElement} controls */
-function drawControls(controls) {
-  /** @param {'callers' | 'callees'} side @param {string} name */
-  const choice = (side, name) =>
-    make(
-      'span',
-      { class: 'row', role: 'group', 'aria-label': `Steps of ${side}` },
-      make('span', { class: 'second' }, name),
-      [1, 2, 3].map((step) =>
-        make(
-          'button',
-          { type: 'button', class: 'step', 'aria-pressed': String(steps(side) === step), onclick: () => change({ [side]: String(step) }) },
-          step,
-        ),
-      ),
-    );
-  const isTable = asTable();
-  fill(
-    controls,
-    get('service') && [choice('callers', 'Callers'), choice('callees', 'Callees'), make('span', { class: 'second' }, 'steps')],
-    button(isTable ? 'As map' : 'As table', () => change({ view: isTable ? 'map' : 'table' }), 'quiet act'),
-    copyQuery(async () => ({ query: query(), asked: { filter: query(), typed: query(), range: range() } }), callOf(question())),
+/** @param {Found} found @param {number} width */
+function content({ calls, namespaces, instead }, width) {
+  if (calls.length === 0) return noCalls(instead);
+  const silent = silentOf(calls);
+  const grouping = groupingOf(calls);
+  const groups = grouping === 'name' ? byName(namesIn(calls).filter((name) => !silent.has(name))) : namespaces;
+  const shown = narrowed(calls, groups);
+  if (shown.length === 0) return noneLeft();
+  const pairs = `${shown.length < calls.length ? `${count(shown.length)} of ` : ''}${counted(calls.length, 'pair')}`;
+  if (asTable()) return [make('div', { class: 'tab-line second' }, pairs), callTable(shown)];
+  // What is left of the calls need not lead to the service in the middle.
+  const centre = shown.length < calls.length ? '' : get('service');
+  const shut = new Map([...groups].filter(([service, group]) => group !== get('open') && !(isSought() && hasWords(service, get('find')))));
+  const whole = graph(shown, centre, { callers: steps('callers'), callees: steps('callees') }, shut);
+  const notes = [
+    shown.length < calls.length && `${pairs} are shown.`,
+    grouping !== 'none' &&
+      groups.size === 0 &&
+      `No two services have ${grouping === 'name' ? 'the first word of their names' : 'a namespace'} in common.`,
+    whole.isDense && 'Only calls that are slow or fail have numbers. Point at a service to see its calls.',
+    whole.leftOut > 0 && `${counted(whole.leftOut, 'line')} that would go back are left out: the table has all calls.`,
+  ].filter(Boolean);
+  return [
+    notes.length > 0 && make('p', { class: 'note' }, notes.join(' ')),
+    drawMap(whole, { width, seconds: seconds(range()), centre, silent }),
+    legend(whole),
+  ];
+}
+
+/** @param {Call[]} calls */
+const namesIn = (calls) => [...new Set(calls.flatMap((call) => [call.caller, call.callee]))];
+
+/** @param {Call[]} calls */
+const groupingOf = (calls) => get('group') || (namesIn(calls).length > MOST_BOXES ? 'name' : 'none');
+
+const isSought = () => get('find').trim() !== '';
+
+/** @param {Call[]} calls @param {Groups} groups */
+function narrowed(calls, groups) {
+  const [find, open, only] = [get('find'), get('open'), get('only')];
+  const hasEnd = (/** @type {Call} */ call, /** @type {(name: string) => boolean} */ fits) => fits(call.caller) || fits(call.callee);
+  return calls.filter(
+    (call) =>
+      hasEnd(call, (name) => hasWords(name, find)) &&
+      (!open || hasEnd(call, (name) => groups.get(name) === open)) &&
+      (only !== 'trouble' || stateOf(call) !== ''),
   );
 }
 
-/** @param {HTMLElement} body @param {Call[]} calls @param {HTMLElement[]} instead */
-function drawCalls(body, calls, instead) {
-  const centre = get('service');
-  if (calls.length === 0)
-    return fill(
-      body,
-      notice(
-        centre ? `No calls from or to ${centre} here` : 'No service called another in this time',
-        instead,
-        make(
-          'p',
-          { class: 'row' },
-          get('q') && button('Without the filter', () => change({ q: null })),
-          make('a', { class: 'button', href: link('services') }, 'Services'),
-        ),
-      ),
-    );
-  if (asTable()) return fill(body, make('div', { class: 'tab-line second' }, counted(calls.length, 'pair')), callTable(calls));
-  const shown = centre ? calls : busiest(calls);
-  const places = layout(graph(shown, centre, { callers: steps('callers'), callees: steps('callees') }), window.innerHeight - 190);
-  const width = body.clientWidth - 32;
-  return fill(
-    body,
-    drawMap(places, { width, seconds: seconds(range()), centre }),
+/** @param {HTMLElement[]} instead */
+const noCalls = (instead) =>
+  notice(
+    get('service') ? `No calls from or to ${get('service')} here` : 'No service called another in this time',
+    instead,
     make(
       'p',
-      { class: 'legend' },
-      'Width: calls per second. ',
-      make('b', { class: 'failed' }, 'Failed'),
-      ': 1 % or more. ',
-      make('b', { class: 'warning' }, 'Slow'),
-      ': more than a fifth slower than in the same time before. A click on numbers opens these calls in Explore.',
-      shown.length < calls.length && ` The ${BUSIEST} busiest services are shown.`,
-      places.back.length > 0 &&
-        ` Not drawn, as they go back: ${places.back.map((call) => `${isolated(call.caller)} → ${isolated(call.callee)}`).join(', ')}.`,
+      { class: 'row' },
+      get('q') && button('Without the filter', () => change({ q: null })),
+      make('a', { class: 'button', href: link('services') }, 'Services'),
     ),
+  );
+
+function noneLeft() {
+  const ofThese = isSought() || get('open') ? ' of these services' : '';
+  const title = get('only') ? `No calls${ofThese} fail by 1 % or more, or are clearly slower than before` : 'No service here has this name';
+  return notice(
+    title,
+    button('Show all calls', () => change({ find: null, only: null, open: null })),
   );
 }
 
-/** Calls among the services with most of them. @param {Call[]} calls */
-function busiest(calls) {
-  /** @type {Map<string, number>} */
-  const used = new Map();
-  for (const call of calls) for (const service of [call.caller, call.callee]) used.set(service, (used.get(service) ?? 0) + call.calls);
-  const most = new Set(
-    [...used]
-      .sort((a, b) => b[1] - a[1])
-      .slice(0, BUSIEST)
-      .map(([service]) => service),
+/** @param {import('./types.js').Graph} shown */
+function legend({ nodes, edges }) {
+  return make(
+    'p',
+    { class: 'legend' },
+    'Width: calls per second. ',
+    make('b', { class: 'failed' }, 'Failed'),
+    ': 1 % or more. ',
+    make('b', { class: 'warning' }, 'Slow'),
+    ': clearly longer than in the same time before. A click on numbers opens these calls in Explore.',
+    edges.some(({ call }) => call.connection === 'messaging') && ' Dashed: a queue, with what 95 % of its messages wait at most.',
+    edges.some(({ pairs }) => pairs > 1) && ' Where a line stands for several pairs, failures and time are those of the worst.',
+    [...nodes.values()].some((node) => node.isRepeated) && ' ↩: shown once more, as a call goes back to it.',
   );
-  return calls.filter((call) => most.has(call.caller) && most.has(call.callee));
 }

@@ -1,10 +1,27 @@
 // When a call is worth a colour.
 
-/** 1 % or more failed; more than a fifth slower than before. @param {import('./types.js').Call} call @returns {'bad' | 'slow' | ''} */
+import { isLonger } from '../shared/worse.js';
+
+/** @typedef {import('./types.js').Call} Call */
+
+/** Nanoseconds. Queues are there to be waited in. */
+const NOTICED_WAIT = 1e8;
+
+/** @param {Call} call @returns {'bad' | 'slow' | ''} */
 export function stateOf(call) {
   if (call.calls > 0 && call.failed / call.calls >= 0.01) return 'bad';
-  return isSlow(call) ? 'slow' : '';
+  return isSlow(call) || waitsLonger(call) ? 'slow' : '';
 }
 
-/** @param {import('./types.js').Call} call */
-export const isSlow = (call) => call.before > 0 && call.p95 > call.before * 1.2;
+/** @param {Call} call */
+export const isSlow = ({ p95, calls, before }) => before !== null && isLonger(p95, before.p95, Math.min(calls, before.calls));
+
+/** @param {Call} call */
+export const waitsLonger = ({ wait_p95: wait = 0, calls, before }) =>
+  before?.wait_p95 !== undefined && isLonger(wait, before.wait_p95, Math.min(calls, before.calls), NOTICED_WAIT);
+
+/** For sorting: what fails, then what is slow, then what is called most. @param {Call} a @param {Call} b */
+export function worstFirst(a, b) {
+  const rank = (/** @type {Call} */ call) => ({ bad: 2 + call.failed / call.calls, slow: 1, '': 0 })[stateOf(call)];
+  return rank(b) - rank(a) || b.calls - a.calls;
+}

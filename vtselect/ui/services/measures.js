@@ -2,61 +2,63 @@
 
 import { rows } from '../shared/api.js';
 import { timeStep } from '../shared/chart.js';
-import { coursesOf, keyOf } from '../shared/courses.js';
+import { OF_STEPS, coursesOf, keyOf } from '../shared/courses.js';
 import { writeDuration } from '../shared/format.js';
 import { quote } from '../shared/logsql.js';
-import { iso, seconds, toMs } from '../shared/time.js';
+import { seconds, times, toMs } from '../shared/time.js';
+import { LEAST } from '../shared/worse.js';
 
 /** @typedef {import('../shared/time.js').Range} Range */
-/** @typedef {{ rate: number, failed: number, p50: number, p95: number }} Numbers `failed` is a part of 1, durations are nanoseconds */
-/** @typedef {{ values: string[], total: number, now: Numbers, before: Numbers | null, steps: { all: number, failed: number }[] }} Measured `before` is missing where there were few */
+/** @typedef {{ count: number, rate: number, failed: number, p50: number, p95: number }} Numbers `failed` is a part of 1, durations are nanoseconds; NaN without requests */
+/** @typedef {{ value: string, now: Numbers, before: Numbers | null, steps: import('../shared/courses.js').Step[] }} Measured `before` is missing where there was none */
 
+export const REQUESTS = 'kind:in(2,5)';
 const STEPS = 30;
-/** Fewer say nothing on what is usual. */
-const LEAST_BEFORE = 20;
 
-/** @param {string} filter @param {string[]} fields */
-export const measureQuery = (filter, fields) =>
-  `${filter} | stats by (${fields.map(quote).join(', ')}) count() total, count() if (status_code:=2) failed, quantile(0.5, duration) p50, quantile(0.95, duration) p95`;
+/** @param {string} filter @param {string} field */
+export const measureQuery = (filter, field) => `${filter} | stats by (${quote(field)}) ${OF_STEPS}`;
 
 /**
  * @param {string} filter LogsQL
- * @param {string[]} fields
+ * @param {string} field
  * @param {Range} range
  * @param {AbortSignal} signal
- * @returns {Promise<{ measured: Measured[], partial: boolean }>} Those with most requests first
+ * @returns {Promise<{ measured: Measured[], step: number, partial: boolean }>} Also what had many requests before, and has none now
  */
-export async function measure(filter, fields, range, signal) {
-  const by = fields.map(quote).join(', ');
-  const numbers = measureQuery(filter, fields);
-  const step = timeStep(toMs(range.to) - toMs(range.from), STEPS);
-  const course = `${filter} | stats by (_time:${writeDuration(step * 1e6)}, ${by}) count() total, count() if (status_code:=2) failed`;
-  const within = { start: iso(range.from), end: iso(range.to) };
+export async function measure(filter, field, range, signal) {
   const [now, before, steps] = await Promise.all([
-    rows(numbers, within, { signal }),
-    rows(numbers, { start: iso(range.from - (range.to - range.from)), end: iso(range.from) }, { signal }),
-    rows(course, within, { signal }),
+    rows(measureQuery(filter, field), times(range), { signal }),
+    rows(measureQuery(filter, field), times({ from: range.from - (range.to - range.from), to: range.from }), { signal }),
+    coursesBy(filter, [field], range, STEPS, signal),
   ]);
-  const old = new Map(before.rows.map((row) => [keyOf(row, fields), row]));
-  const courses = coursesOf(steps.rows, fields, step, range);
-  const measured = now.rows.map((row) => {
-    const earlier = old.get(keyOf(row, fields));
-    return {
-      values: fields.map((field) => row[field] ?? ''),
-      total: Number(row.total),
-      now: read(row, range),
-      before: earlier && Number(earlier.total) >= LEAST_BEFORE ? read(earlier, range) : null,
-      steps: courses.get(keyOf(row, fields)) ?? [],
-    };
-  });
-  return { measured: measured.sort((a, b) => b.total - a.total), partial: now.partial || before.partial };
+  const byValue = (/** @type {Record<string, string>[]} */ found) => new Map(found.map((row) => [row[field] ?? '', read(row, range)]));
+  const [current, old] = [byValue(now.rows), byValue(before.rows)];
+  for (const [value, { count }] of old) if (count >= LEAST && !current.has(value)) current.set(value, read({ total: '0' }, range));
+  const measured = [...current].map(([value, numbers]) => ({
+    value,
+    now: numbers,
+    before: old.get(value) ?? null,
+    steps: steps.courses.get(keyOf({ [field]: value }, [field])) ?? [],
+  }));
+  return { measured, step: steps.step, partial: now.partial || before.partial || steps.partial };
+}
+
+/** @param {string} filter @param {string[]} fields @param {Range} range @param {number} count About so many steps @param {AbortSignal} signal */
+export async function coursesBy(filter, fields, range, count, signal) {
+  const step = timeStep(toMs(range.to) - toMs(range.from), count);
+  const by = [`_time:${writeDuration(step * 1e6)}`, ...fields.map(quote)].join(', ');
+  const found = await rows(`${filter} | stats by (${by}) ${OF_STEPS}`, times(range), { signal });
+  return { courses: coursesOf(found.rows, fields, step, range), step, partial: found.partial };
+}
+
+/** The time that the steps of a course cover: they begin and end at round times. @param {Range} range @param {number} step Milliseconds */
+export function covered({ from, to }, step) {
+  const size = BigInt(step) * 1_000_000n;
+  return { from: (from / size) * size, to: ((to + size - 1n) / size) * size };
 }
 
 /** @param {Record<string, string>} row @param {Range} range @returns {Numbers} */
 function read(row, range) {
-  const total = Number(row.total);
-  return { rate: total / seconds(range), failed: total ? Number(row.failed) / total : 0, p50: Number(row.p50), p95: Number(row.p95) };
+  const count = Number(row.total);
+  return { count, rate: count / seconds(range), failed: Number(row.failed) / count, p50: Number(row.p50), p95: Number(row.p95) };
 }
-
-/** More than a fifth up or down. @param {number} now @param {number} before */
-export const hasChanged = (now, before) => Math.abs(now - before) > before / 5;

@@ -4,21 +4,23 @@ import { get, link, watch } from '../shared/address.js';
 import { rows } from '../shared/api.js';
 import { place } from '../shared/colour.js';
 import { fill, make } from '../shared/dom.js';
+import { bind } from '../shared/keys.js';
 import { latest } from '../shared/latest.js';
 import { SERVICE, lacks } from '../shared/logsql.js';
+import { marksOf } from '../shared/marks.js';
+import { hasWords, nameFinder } from '../shared/name_finder.js';
 import { notice } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { walkRows } from '../shared/rows.js';
 import { changed } from '../shared/settings.js';
-import { iso, range } from '../shared/time.js';
+import { range, seconds, times } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
-import { measure, measureQuery } from './measures.js';
+import { changesOf } from './changes.js';
+import { REQUESTS, covered, measure, measureQuery } from './measures.js';
 import { oneService } from './service.js';
 import { measuredTable } from './table.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
-
-const REQUESTS = 'kind:in(2,5)';
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, { signal }) {
@@ -52,9 +54,15 @@ export function open(root, { signal }) {
   );
 }
 
-/** @param {HTMLElement} root @param {AbortSignal} signal @returns {() => void} Shows them in the order that the address names */
+/** @param {HTMLElement} root @param {AbortSignal} signal @returns {() => void} Shows those that the address names, in its order */
 function allServices(root, signal) {
   const part = new Part(make('div', {}), signal);
+  const finder = nameFinder('Find a service', signal);
+  bind('Services', [{ keys: '/', does: 'Find a service', run: () => finder.input.focus() }], signal);
+  finder.input.addEventListener('keydown', (event) => {
+    const first = part.element.querySelector('a');
+    if (event.key === 'Enter' && finder.input.value) first?.click();
+  });
   let order = () => {};
   fill(
     root,
@@ -62,45 +70,60 @@ function allServices(root, signal) {
       'div',
       { class: 'line head' },
       make('h1', {}, 'Services'),
-      make('span', { class: 'second' }, 'Requests now, and what they were in the same time before if that differs by more than a fifth'),
+      finder.element,
+      make('span', { class: 'second' }, `Compared with ${timeBefore()}`),
       make('span', { class: 'push' }),
-      copyQuery(async () => ({ query: measureQuery(REQUESTS, [SERVICE]), asked: { filter: REQUESTS, typed: '*', range: range() } })),
+      copyQuery(async () => ({ query: measureQuery(REQUESTS, SERVICE), asked: { filter: REQUESTS, typed: '*', range: range() } })),
     ),
     part.element,
   );
-  void part.show(
-    async (stop) => {
-      const now = range();
-      const [found, every] = await Promise.all([
-        measure(REQUESTS, [SERVICE], now, stop),
-        rows(`* | stats by ("${SERVICE}") count() spans`, { start: iso(now.from), end: iso(now.to) }, { signal: stop }),
-      ]);
-      const serving = new Set(found.measured.map((one) => one.values[0]));
-      const others = every.rows.map((row) => row[SERVICE] ?? '').filter((name) => name && !serving.has(name));
-      return { ...found, others, instead: found.measured.length + others.length === 0 ? [await latest('*', stop)].flat() : [] };
-    },
-    (found, body) => {
-      order = () => drawServices(body, found);
-      order();
-    },
-  );
+  void part.show(ask, (found, body) => {
+    order = () => fill(body, listed(found));
+    order();
+  });
   return () => order();
 }
 
-/** @param {HTMLElement} body @param {{ measured: import('./measures.js').Measured[], others: string[], instead: HTMLElement[] }} found `others` took no requests; `instead`: where there is none at all */
-function drawServices(body, { measured, others, instead }) {
-  if (instead.length > 0) return fill(body, notice('No service sent spans in this time', instead));
-  return fill(
-    body,
-    measuredTable('Service', measured, ({ values: [name = ''] }) => nameOf(name), true),
-    others.length > 0 &&
+/** `the hour before`. */
+function timeBefore() {
+  const named = /** @type {Record<number, string>} */ ({ 3600: 'hour', 86_400: 'day', 604_800: 'week' })[seconds(range())];
+  return `the ${named ?? (range().last || 'same time')} before`;
+}
+
+/** `others` took no requests; `instead` says what to do where there is none at all. @param {AbortSignal} signal */
+async function ask(signal) {
+  const now = range();
+  const [{ measured, step, partial }, marks, every] = await Promise.all([
+    measure(REQUESTS, SERVICE, now, signal),
+    marksOf(REQUESTS, now, signal),
+    rows(`* | stats by ("${SERVICE}") count() spans`, times(now), { signal }),
+  ]);
+  const services = measured.map((one) => {
+    const own = marks.filter(({ service }) => service === one.value);
+    return { ...one, marks: own, changes: changesOf(one, own) };
+  });
+  const serving = new Set(measured.map(({ value }) => value));
+  const others = every.rows.map((row) => row[SERVICE] ?? '').filter((name) => name && !serving.has(name));
+  const instead = every.rows.length === 0 ? [await latest('*', signal)].flat() : [];
+  return { services, time: covered(now, step), others: others.sort(), instead, partial };
+}
+
+/** @param {Awaited<ReturnType<typeof ask>>} found */
+function listed({ services, time, others, instead }) {
+  if (instead.length > 0) return notice('No service sent spans in this time', instead);
+  const fits = (/** @type {string} */ name) => hasWords(name, get('find'));
+  const [shown, idle] = [services.filter(({ value }) => fits(value)), others.filter(fits)];
+  if (get('find') && shown.length + idle.length === 0) return notice(`No service of this time has “${get('find')}” in its name`);
+  return [
+    measuredTable(shown, { title: 'Service', name: nameOf, time, sorted: true }),
+    idle.length > 0 &&
       make(
         'p',
         { class: 'others' },
         make('span', { class: 'second' }, 'Without requests: '),
-        others.map((name, at) => [at > 0 && ', ', make('a', { class: 'act', href: link('services', { service: name }) }, name)]).flat(),
+        idle.flatMap((name, at) => [at > 0 && ', ', make('a', { class: 'act', href: link('services', { service: name }) }, name)]),
       ),
-  );
+  ];
 }
 
 /** Spans that name no service have no page of their own. @param {string} name */

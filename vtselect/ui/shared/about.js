@@ -1,6 +1,6 @@
-// What the server says of itself and of the user: asked once, as every page needs it.
+// What the server says of itself, of the user and of the services: asked once, as every page needs it.
 
-import { json } from './api.js';
+import { ApiError, json } from './api.js';
 
 /** @typedef {import('./types.js').About} About */
 
@@ -11,9 +11,29 @@ let asked;
 export function about() {
   asked ??= json('ui/about').then(
     ({ value }) => ({ ...UNKNOWN, ...value }),
-    () => UNKNOWN,
+    (error) => (error instanceof ApiError && error.status === 403 ? { ...UNKNOWN, refusal: error.message } : UNKNOWN),
   );
   return asked;
+}
+
+/** Milliseconds that the first page waits for the names of services. */
+const PATIENCE = 1000;
+/** @type {string[]} */
+let names = [];
+/** @type {Promise<unknown> | undefined} */
+let awaited;
+
+/** All of the tenant, from the catalogue, which reads no spans. Never fails: there are none as long as they have not come. */
+export async function services() {
+  awaited ??= Promise.race([
+    json('jaeger/api/services').then(
+      ({ value }) => (names = value.data ?? []),
+      () => {},
+    ),
+    new Promise((done) => setTimeout(done, PATIENCE)),
+  ]);
+  await awaited;
+  return names;
 }
 
 /** @type {About} */
@@ -27,4 +47,5 @@ const UNKNOWN = {
   retention_ns: null,
   limits: null,
   links: [],
+  refusal: '',
 };

@@ -1,6 +1,7 @@
 // What charts share: steps of axes, and small courses over time beside numbers.
 
 import { svg } from './dom.js';
+import { duration } from './format.js';
 import { clock, day, fromMs, minute, toMs } from './time.js';
 
 const SECOND = 1000;
@@ -94,9 +95,9 @@ export function top(most) {
  * A course over time without axes: grey bars, failures on top of them.
  * @param {readonly { all: number, failed: number }[]} steps
  * @param {string} label What it shows, for people who do not see it
+ * @param {number} [most] What the whole height stands for
  */
-export function course(steps, label) {
-  const most = Math.max(1, ...steps.map((step) => step.all));
+export function course(steps, label, most = Math.max(1, ...steps.map((step) => step.all))) {
   /** @param {(step: { all: number, failed: number }) => [number, number]} part Begin and end of a bar */
   const bars = (part) =>
     steps
@@ -110,5 +111,33 @@ export function course(steps, label) {
     { class: 'course', viewBox: `0 0 ${steps.length} 20`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label },
     svg('path', { class: 'all', d: bars((step) => [0, step.all - step.failed]) }),
     svg('path', { class: 'bad', d: bars((step) => [step.all - step.failed, step.all]) }),
+  );
+}
+
+/**
+ * Durations over time without axes: a line for what 95 % stay under, and a faint one for half.
+ * @param {readonly { p50?: number, p95?: number }[]} steps
+ * @param {number} [most] Nanoseconds that the whole height stands for
+ */
+export function durationCourse(steps, most) {
+  const known = steps.flatMap((step) => step.p95 || []);
+  const height = most ?? Math.max(1, ...known) * 1.1;
+  /** It has gaps where nothing was measured. @param {'p50' | 'p95'} which */
+  const line = (which) =>
+    steps
+      .map((step, at) => {
+        const y = ((1 - (step[which] ?? 0) / height) * 20).toFixed(2);
+        if (!step[which]) return '';
+        return steps[at - 1]?.[which] ? `V${y}h1` : `M${at} ${y}h1`;
+      })
+      .join('');
+  const label = known.length
+    ? `Over time, 95 % took under ${duration(Math.min(...known))} to ${duration(Math.max(...known))}`
+    : 'No durations over time';
+  return svg(
+    'svg',
+    { class: 'course', viewBox: `0 0 ${steps.length} 20`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label },
+    svg('path', { class: 'half', d: line('p50') }),
+    svg('path', { class: 'most', d: line('p95') }),
   );
 }

@@ -13,7 +13,11 @@ import { times } from './time.js';
 
 /** @param {() => Promise<{ query: string, asked: Asked }>} what @param {Call} [call] */
 export function copyQuery(what, call) {
-  const button = make('button', { type: 'button', class: 'quiet small second' }, 'Copy query', icon('down'));
+  const button = make(
+    'button',
+    { type: 'button', class: 'quiet second copy-query', 'aria-label': 'Copy query', title: 'Copy query' },
+    icon('copy'),
+  );
   /** @param {() => void} close */
   const choices = (close) => {
     /** @param {string} text @param {string} name What the message calls it @param {(query: string, asked: Asked) => string} write */

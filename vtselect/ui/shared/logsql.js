@@ -2,34 +2,8 @@
 
 export const SERVICE = 'resource_attr:service.name';
 
-/** A name or value as a word where it is one, else in quotes. @param {string} text */
-export function quote(text) {
-  return /^[A-Za-z_][\w.]*$/.test(text) && !RESERVED.has(text.toLowerCase()) ? text : JSON.stringify(text);
-}
-
-const RESERVED = new Set([
-  'and',
-  'or',
-  'not',
-  'in',
-  'by',
-  'as',
-  'if',
-  'limit',
-  'offset',
-  'options',
-  'asc',
-  'desc',
-  'inf',
-  'nan',
-  'range',
-  'exact',
-  'i',
-  'seq',
-  'eq_field',
-  'stats',
-  'on',
-]);
+/** A name, or a value behind a sign such as `=`: as a word where it is one, else in quotes. No word is reserved there. @param {string} text */
+export const quote = (text) => (/^[A-Za-z_][\w.]*$/.test(text) ? text : JSON.stringify(text));
 
 /** `field:="value"`. @param {string} field @param {string} value */
 export const is = (field, value) => `${quote(field)}:=${quote(value)}`;

@@ -32,6 +32,24 @@ export function notLoaded(what, error) {
   );
 }
 
+/** What users lack, by the server's word for it. */
+const RIGHTS = /** @type {Record<string, string>} */ ({
+  select: 'Your user may not read spans: that takes the right “select”.',
+  administer: 'Only users with the right “admin” may see this.',
+});
+
+/** A text of the server as a sentence. Names and addresses at its begin stay as they are. @param {string} text */
+export function sentence(text) {
+  const lacked = RIGHTS[/^the user has no right to (\w+)$/.exec(text.trim())?.[1] ?? ''];
+  return (
+    lacked ??
+    text
+      .trim()
+      .replace(/^[a-z]+[ ,]/, (word) => word.charAt(0).toUpperCase() + word.slice(1))
+      .replace(/[\p{L}\d)]$/u, '$&.')
+  );
+}
+
 /** A line above numbers that may be too low. */
 export function partialNote() {
   return make(
@@ -47,12 +65,12 @@ export function partialNote() {
  */
 export function failure(error, again) {
   if (!(error instanceof ApiError)) return notice('This part of the page failed', make('p', {}, String(error)), button('Try again', again));
-  const text = make('p', { class: 'server' }, error.message);
+  const text = make('p', { class: 'reason' }, sentence(error.message));
   switch (error.status) {
     case 0:
       return notice('No connection to the server', make('p', {}, 'What is on the page stays usable.'), button('Try again', again));
     case 400:
-      return notice('The server does not understand the query', text);
+      return notice('The server does not understand the query', make('p', { class: 'server' }, error.message));
     case 401:
       return notice('Sign in to see this', text, make('a', { class: 'button', href: location.href }, 'Sign in'));
     case 403:

@@ -47,9 +47,12 @@ export class Options {
 
   /**
    * @param {Option<T>[]} options
-   * @param {{ first?: boolean, hint?: string }} [how] `first`: Enter takes the first one; `hint` stands below them
+   * @param {{ first?: boolean, hint?: string, keep?: boolean }} [how] `first`: Enter takes the first one; `hint` stands below them;
+   * `keep`: the one that arrows led to stays selected, if it is still there
    */
   show(options, how = {}) {
+    const walkedTo = how.keep && this.#at > 0 ? this.#shown[this.#at] : undefined;
+    const kept = options.findIndex((option) => option.value === walkedTo?.value);
     this.#shown = options;
     let group = '';
     fill(
@@ -63,7 +66,7 @@ export class Options {
     );
     this.list.hidden = options.length === 0 && !how.hint;
     this.field.setAttribute('aria-expanded', String(!this.list.hidden));
-    this.#select(how.first && options.length ? 0 : -1);
+    this.#select(Math.max(kept, how.first && options.length ? 0 : -1));
   }
 
   close() {

@@ -20,7 +20,7 @@ export function popup(button, content, label = '') {
     button.after(panel);
     panel.showPopover();
     below(panel, button);
-    const first = panel.querySelector('[autofocus], [aria-checked=true], [aria-current], input, button, a');
+    const first = panel.querySelector('[autofocus]') ?? panel.querySelector('[aria-checked=true], [aria-current], input, button, a');
     if (first instanceof HTMLElement) first.focus();
   });
   panel.addEventListener('toggle', (event) => {

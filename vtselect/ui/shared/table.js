@@ -26,3 +26,15 @@ function cell(column) {
   const [title, kind] = typeof column === 'string' ? [column] : column;
   return make('th', { class: kind }, title);
 }
+
+/** What a cell has where a number has changed. @param {string} before @param {HTMLElement} now */
+export const withBefore = (before, now) => [
+  make(
+    'span',
+    { class: 'was' },
+    before,
+    make('span', { class: 'unseen' }, ' before, now '),
+    make('span', { 'aria-hidden': 'true' }, ' → '),
+  ),
+  now,
+];

@@ -69,7 +69,9 @@ export function moment(text, now = Date.now()) {
   const [, date = day(fromMs(now)), clock = '00:00', second = '00', fraction = '', zone = ''] = parts;
   const place = /^(z|utc)$/i.test(zone) || (!zone && setting('utc') === 'yes') ? 'Z' : zone.replace(/^([+-]\d\d)(\d\d)$/, '$1:$2');
   const ms = Date.parse(`${date}T${clock.padStart(5, '0')}:${second}${place}`);
-  return Number.isNaN(ms) ? null : fromMs(ms) + BigInt(fraction.padEnd(9, '0'));
+  // Some browsers take the 30th of February for a day in March.
+  const isDay = new Date(Date.parse(date) || 0).toISOString().startsWith(date);
+  return Number.isNaN(ms) || !isDay ? null : fromMs(ms) + BigInt(fraction.padEnd(9, '0'));
 }
 
 /**
@@ -79,12 +81,12 @@ export function moment(text, now = Date.now()) {
  * @returns {{ range: string } | { from: string, to: string } | null} Parameters of the address
  */
 export function readRange(text, now = Date.now()) {
-  const typed = text.trim().replace(/^since\s+(.+)$|^(now\s*-\s*[\w.]+)$/i, '$1$2 - now');
+  const typed = untilNow(text);
   const last = lengthOf(typed);
   if (readDuration(last) > 0) return { range: last };
   const whole = dayOf(typed, now);
   if (whole) return whole;
-  const ends = typed.split(/\s+(?:-|–|to|until)\s+|\s*(?:–|\.\.|\/)\s*|(?<=^\d\d?:\d\d(?::\d\d)?)-/);
+  const ends = typed.split(UNTIL);
   const from = moment(ends[0] ?? '', now);
   if (from === null || ends.length > 2) return null;
   const isClock = /^\d\d?:/.test(typed);
@@ -105,6 +107,23 @@ export function readRange(text, now = Date.now()) {
     if (from <= to) end = moment(second, yesterday(now)) ?? to;
   }
   return begin < end ? { from: iso(begin), to: iso(end) } : null;
+}
+
+/** What stands between two times. */
+const UNTIL = /\s+(?:-|–|to|until)\s+|\s*(?:–|\.\.|\/)\s*|(?<=^\d\d?:\d\d(?::\d\d)?)-/;
+
+/** @param {string} text */
+const untilNow = (text) => text.trim().replace(/^since\s+(.+)$|^(now\s*-\s*[\w.]+)$/i, '$1$2 - now');
+
+/** What is wrong with a range as it is typed; '' where nothing is. @param {string} text @param {number} [now] */
+export function mistake(text, now = Date.now()) {
+  const read = readRange(text, now);
+  if (read) return 'from' in read && (moment(read.from) ?? 0n) > fromMs(now) ? 'This time has not come yet.' : '';
+  const ends = untilNow(text).split(UNTIL);
+  if (/^[\d.]+$/.test(text.trim())) return 'A length needs a unit, such as 30m, 2h or 7d.';
+  const wrong = ends.find((end) => moment(end, now) === null);
+  if (wrong !== undefined) return wrong ? `“${wrong}” is no time.` : 'A time is missing.';
+  return ends.length > 2 ? 'A range has two times.' : 'The end has to be after the begin.';
 }
 
 /** A time of the day before, which has 23 or 25 hours where clocks are changed. @param {number} now Milliseconds, as the answer */

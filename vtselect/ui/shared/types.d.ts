@@ -29,4 +29,6 @@ export interface About {
   retention_ns: number | null;
   limits: { traces: number; query_seconds: number; query_memory_bytes: number } | null;
   links: LinkTemplate[];
+  /** Why the server tells this user nothing; empty where it does. */
+  refusal: string;
 }

@@ -21,15 +21,24 @@ export function open(root, { signal }) {
   const part = new Part(make('div', {}), signal);
   fill(root, part.element);
   const read = async (/** @type {AbortSignal} */ stop) => /** @type {Status} */ ((await json('ui/status', {}, { signal: stop })).value);
-  const show = () => void part.show(read, (status, body) => draw(body, status));
-  show();
-  onClock(show, signal);
-  const again = setInterval(() => document.visibilityState === 'visible' && show(), EVERY);
+  /**
+   * The server measures from one reading to the next, and for a moment only at the first. Senders pause for longer between their batches.
+   * @type {Status['spans_per_second'] | undefined}
+   */
+  let coming;
+  const show = (/** @type {boolean} */ isAfterPause) =>
+    void part.show(read, (status, body) => {
+      if (isAfterPause) coming = status.spans_per_second;
+      draw(body, status, coming);
+    });
+  show(false);
+  onClock(() => show(false), signal);
+  const again = setInterval(() => document.visibilityState === 'visible' && show(true), EVERY);
   signal.addEventListener('abort', () => clearInterval(again));
 }
 
-/** @param {HTMLElement} body @param {Status} status */
-function draw(body, status) {
+/** @param {HTMLElement} body @param {Status} status @param {number | null | undefined} coming Spans per second, once they are measured */
+function draw(body, status, coming) {
   const rejected = status.rejected.reduce((sum, one) => sum + one.spans, 0);
   fill(
     body,
@@ -45,9 +54,9 @@ function draw(body, status) {
       { class: 'figures' },
       figure(
         'Coming in',
-        status.spans_per_second === null
-          ? small('not known while nodes fetch spans')
-          : [rate(status.spans_per_second), small(' spans per second')],
+        typeof coming === 'number'
+          ? [rate(coming), small(' spans per second')]
+          : small(coming === null ? 'not known while nodes fetch spans' : 'is being measured …'),
         status.spans_taken === null ? '' : `${count(status.spans_taken)} since the start`,
       ),
       figure(
@@ -62,9 +71,10 @@ function draw(body, status) {
       ),
       figure(
         'Kept for',
-        status.retention_days === null ? 'ever' : [digits(status.retention_days).replace(/\.?0+$/, ''), small(' days')],
+        status.retention_days === null ? 'ever' : [digits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
         times(status.times),
       ),
+      status.bin && bin(status.bin, status.nodes.length > 1),
       status.nodes.length > 1 && copies(status),
     ),
     make('div', { class: 'scroll' }, nodes(status.nodes)),
@@ -76,6 +86,17 @@ function times({ earliest, latest, error }) {
   if (error !== null) return `first and last span cannot be read: ${error}`;
   if (earliest === null || latest === null) return 'nothing is stored yet';
   return `first span ${when(BigInt(earliest))}, last ${when(BigInt(latest))} ${zone(BigInt(latest))}`;
+}
+
+/** @param {NonNullable<Status['bin']>} bin @param {boolean} isCluster */
+function bin({ first_day: first, last_day: last, spans, bytes: size, until }, isCluster) {
+  const much = `${counted(spans, 'span')}${isCluster ? ' with their copies' : ''}${size ? `, ${bytes(size)}` : ''}`;
+  const end = `${when(BigInt(until))} ${zone(BigInt(until))}`;
+  return figure(
+    'In the bin',
+    first === last ? first : `${first} to ${last}`,
+    `${much}: out of sight, and deleted from ${end} on. "vtctl settings" shows how to bring them back`,
+  );
 }
 
 /** Of a cluster. @param {Status} status */

@@ -1,0 +1,166 @@
+// Services, the map and words, on a small shop: for 20 minutes a new version is slow, a partner times out, and a queue is long.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { open } from './support/browser.js';
+import { send } from './support/otlp.js';
+import { start } from './support/server.js';
+
+/** @typedef {import('./support/otlp.js').Span} Span */
+
+/** @type {Awaited<ReturnType<typeof open>>} */
+let browser;
+/** @type {import('./support/server.js').Server} */
+let server;
+
+const NOW = Date.now();
+const traceOf = (/** @type {number} */ number) => (number + 1).toString(16).padStart(32, 'a');
+
+/** One of every ten seconds, backwards from now. @param {number} number @returns {Span[]} */
+function order(number) {
+  const [start, isBad] = [NOW - 40_000 - number * 10_000, number < 120];
+  const id = (/** @type {number} */ place) => (number * 16 + place).toString(16).padStart(16, '0');
+  /** @param {number} place @param {number} parent @param {string} service @param {number} kind @param {Partial<Span>} [more] @returns {Span} */
+  const span = (place, parent, service, kind, more = {}) => ({
+    ...{ trace: traceOf(number), id: id(place), parent: parent ? id(parent) : '', service, name: `${service} works`, kind, start },
+    ...{ duration: 10, ...more },
+  });
+  return [
+    span(1, 0, 'checkout', 2, number % 10 === 0 ? { failure: `card ${number} declined: limit exceeded` } : {}),
+    span(2, 1, 'pricing', 2, isBad && number % 2 ? { version: '2.0.0', duration: 700 } : {}),
+    span(3, 1, 'payments', 2, { attributes: { 'shop.carrier': number === 7 ? 'Slow Pigeon (v2)' : 'van' } }),
+    span(4, 3, 'payments', 3, {
+      attributes: { 'server.address': 'fraud.internal' },
+      ...(isBad && number % 4 === 0 ? { failure: 'timeout after 250 ms' } : {}),
+      events: number === 9 ? [{ name: 'retry' }, { name: 'exception', attributes: { 'exception.type': 'SocketTimeoutException' } }] : [],
+    }),
+    span(5, 1, 'checkout', 4),
+    span(6, 5, 'shipping', 5, { start: start + 10 + (isBad ? 20_000 : 20) }),
+  ];
+}
+
+before(async () => {
+  [browser, server] = await Promise.all([open(), start()]);
+  await send(server.url, Array.from({ length: 600 }, (_, number) => order(number)).flat());
+});
+after(async () => {
+  await browser.close();
+  await server.stop();
+});
+
+/** @param {string} path @param {import('./support/browser.js').Wanted} [wanted] */
+const visit = (path, wanted) => browser.page(`${server.url}/ui/${path}`, wanted);
+
+test('the map blames no service for its caller, and shows the partner and the wait', async () => {
+  const page = await visit('map');
+  await page.getByRole('link', { name: /checkout calls payments: .* 0 % failed/ }).waitFor();
+  await page.getByText('waits 20.0 s, was 20.0 ms').waitFor();
+  await page.getByRole('button', { name: 'Only slow and failing' }).click();
+  await page.getByRole('link', { name: /checkout calls payments/ }).waitFor({ state: 'detached' });
+  await page.getByRole('searchbox', { name: 'Find a service' }).fill('FRAUD');
+  await page.getByText('1 of 5 pairs are shown').waitFor();
+  await page.getByRole('link', { name: /payments calls fraud.internal/ }).click();
+  await page
+    .getByText('30 failed')
+    .or(page.getByText(/8\.\d % failed/))
+    .first()
+    .waitFor();
+});
+
+test('what has changed comes first, and a service is found by its name', async () => {
+  const page = await visit('services');
+  assert.match(await page.locator('.measured tbody tr').first().innerText(), /pricing\s+70× slower/);
+  await page.keyboard.press('/');
+  await page.keyboard.type('ship');
+  await page.keyboard.press('Enter');
+  await page.getByText('95 % under 20.0 s, usually 20.0 ms').waitFor();
+});
+
+test('a service shows its durations over time, when a version came, and that it is worse', async () => {
+  const page = await visit('services?service=pricing');
+  await page.getByRole('row', { name: /2\.0\.0 70× slower than 1\.0\.0/ }).waitFor();
+  await page.locator('.service-charts').getByRole('img', { name: '95 % took under 10.0 ms to 700 ms' }).waitFor();
+  await page.locator('.chart-mark-label', { hasText: '2.0.0' }).first().waitFor();
+});
+
+test('errors that differ in numbers are one, with a real message', async () => {
+  const page = await visit('services?service=checkout');
+  await page.locator('.errors').waitFor();
+  assert.deepEqual(await page.locator('.errors .message').allInnerTexts(), ['card 0 declined: limit exceeded']);
+});
+
+test('a word is found in messages, events and fields, also of spans that are no requests', async () => {
+  const page = await visit('');
+  const field = page.getByRole('combobox', { name: /^Filter/ });
+  await field.fill('timeout');
+  for (const name of ['text has timeout 31', 'message has timeout 30', 'event exception.type has timeout 1'])
+    await page.getByRole('option', { name, exact: true }).waitFor();
+  await field.press('Enter');
+  await page.getByRole('button', { name: 'text has timeout', exact: true }).waitFor();
+  await page.locator('.traces tbody tr').nth(30).waitFor();
+  await page.getByRole('button', { name: 'Remove text has timeout' }).click();
+  await field.fill('pigeon (v');
+  await field.press('Enter');
+  await page.getByRole('button', { name: 'text has pigeon (v', exact: true }).waitFor();
+  await page.locator('.traces tbody tr').nth(1).waitFor({ state: 'detached' });
+  await page
+    .locator(`.traces a[href*="${traceOf(7)}"]`)
+    .first()
+    .waitFor();
+});
+
+test('Go to offers the traces and filters that were opened last', async () => {
+  const page = await visit('?q=duration:>5ms');
+  await page.getByRole('combobox', { name: /^Filter/ }).fill('kind = server');
+  await page.keyboard.press('Enter');
+  await page.getByRole('button', { name: 'kind = server', exact: true }).waitFor();
+  await page.locator('.traces tbody a').first().click();
+  await page.waitForFunction(() => localStorage.getItem('vt.opened')?.includes('"trace"'));
+  const trace = new URL(page.url()).pathname;
+  await page.goto(`${server.url}/ui/live`);
+  await page.getByRole('button', { name: /^Go to/ }).click();
+  await page.getByRole('option', { name: /^duration > 5ms, kind = server/ }).waitFor();
+  assert.equal(await page.getByRole('option', { name: /filter,/ }).count(), 1);
+  await page.keyboard.press('Enter');
+  await page.waitForURL((url) => url.pathname === trace);
+});
+
+test('a time that is typed wrongly is named, and Set stays in the window', async () => {
+  const page = await visit('live', { width: 1000 });
+  await page.getByRole('link', { name: 'Map', exact: true }).click();
+  await page.getByRole('button', { name: /^1h/ }).click();
+  await page.keyboard.type('14:00 - 25:61');
+  await page.keyboard.press('Enter');
+  await page.getByRole('alert').getByText('“25:61” is no time.').waitFor();
+  const box = await page.getByRole('button', { name: 'Set', exact: true }).boundingBox();
+  assert.ok(box && box.x + box.width <= 1000);
+});
+
+test('each service has a colour of its own, and the same on every page', async () => {
+  const colours = new Map();
+  for (const [path, marks] of /** @type {const} */ ([
+    ['services', '.measured a.whole'],
+    ['map', '.node.service:not(.faint)'],
+    ['map?view=table&find=shipping', '.calls td:has(.mark)'],
+  ])) {
+    const page = await visit(path);
+    await page.locator(marks).first().waitFor();
+    const colourOf = (/** @type {Element[]} */ all) =>
+      all.map((one) => [one.textContent, getComputedStyle(one.querySelector('.mark') ?? one).getPropertyValue('--c')]);
+    for (const [service, colour] of await page.locator(marks).evaluateAll(colourOf)) {
+      assert.equal(colours.get(service) ?? colour, colour, `${service} in ${path}`);
+      colours.set(service, colour);
+    }
+    await page.close();
+  }
+  assert.equal(new Set(colours.values()).size, 4);
+});
+
+test('Status says nothing of spans per second until it has measured them', async () => {
+  const page = await visit('live');
+  await page.clock.install();
+  await page.goto(`${server.url}/ui/status`);
+  await page.getByText('is being measured').waitFor();
+  await page.clock.fastForward(10_000);
+  await page.getByText('0 spans per second').waitFor();
+});
