@@ -11,7 +11,7 @@ use crate::translate::Translator;
 use bytes::Bytes;
 use common::config::ByteSize;
 use common::ids::{RequestId, TenantId};
-use common::mask::Tally;
+use common::mask::{Masked, Tally};
 use common::otlp::json::{self, LeftOut};
 use common::otlp::{decode, mend_texts, view};
 use std::fmt::Display;
@@ -147,13 +147,17 @@ impl Delivery {
 
 /// A valid message as it may be stored: the same bytes, unless a rule finds something.
 fn mask(masks: &Masks, otlp: Bytes, limit: ByteSize, memory: &mut Reservation) -> Result<(Bytes, Tally), InsertError> {
-    let (Some(masked), tally) = masks.rules().request(&otlp) else {
+    let what = "masked request";
+    let masked = masks
+        .rules()
+        .request(&otlp, limit.as_usize().saturating_sub(otlp.len()));
+    let Masked {
+        otlp: Some(masked),
+        tally,
+    } = masked.ok_or(InsertError::TooLarge { what, limit })?
+    else {
         return Ok((otlp, Tally::default()));
     };
-    if masked.len() > limit.as_usize().max(otlp.len()) {
-        let what = "masked request";
-        return Err(InsertError::TooLarge { what, limit });
-    }
     // The copy takes the place of the message, which is freed here.
     memory.try_add(masked.len().saturating_sub(otlp.len()))?;
     Ok((masked.into(), tally))

@@ -35,7 +35,9 @@ impl ClueFinder {
 
     fn next_at_sign(&self, bytes: &[u8], from: usize) -> Option<usize> {
         let rest = bytes.get(from..).filter(|_| self.at_sign)?;
-        Some(from + memchr::memchr(b'@', rest)?)
+        // In protobuf, many are the length of a text of 64 bytes, behind a tag that is no letter or sign.
+        let follows_text = |at: &usize| at.checked_sub(1).and_then(|before| bytes.get(before)) > Some(&b' ');
+        memchr::memchr_iter(b'@', rest).map(|at| from + at).find(follows_text)
     }
 
     fn next_digits(&self, bytes: &[u8], from: usize) -> Option<usize> {

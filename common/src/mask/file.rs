@@ -157,7 +157,7 @@ fn rule(form: RuleForm) -> Result<Rule, String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
     if !(1..=LONGEST_NAME).contains(&name.len()) || !name.bytes().all(is_plain) {
         return Err(format!(
-            "a name has 1 to {LONGEST_NAME} letters, digits, '_', '-' and '.'"
+            "a name has 1 to {LONGEST_NAME} Latin letters, digits, '_', '-' and '.'"
         ));
     }
     Ok(Rule {

@@ -13,6 +13,9 @@ const DEEPEST: usize = 256;
 /// The same of JSON in strings of JSON, as the arguments of a tool's call are.
 const DEEPEST_IN_STRINGS: usize = 8;
 
+/// Bytes by which stand-ins may lengthen a text beyond four times its size. Then it is dropped.
+const MOST_GROWTH: usize = 1 << 20;
+
 /// Whether a text begins as an object, an array or a string.
 pub(super) fn may_be(text: &str) -> bool {
     matches!(text.as_bytes().trim_ascii_start(), [b'{' | b'[' | b'"', ..])
@@ -88,6 +91,7 @@ impl Document<'_> {
             match verdict {
                 Verdict::Same => {}
                 Verdict::Dropped => return Some(Verdict::Dropped),
+                Verdict::Changed(_) if out.len() > 4 * text.len() + MOST_GROWTH => return Some(Verdict::Dropped),
                 Verdict::Changed(new) => {
                     out.extend([text.get(done..token.start)?, &new]);
                     done = token.end;

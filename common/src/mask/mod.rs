@@ -18,6 +18,6 @@ mod text;
 mod verdict;
 
 pub use file::{HashKey, MaskError};
-pub use request::Change;
+pub use request::{Change, Masked};
 pub use rules::{Action, Rule, Rules};
 pub use verdict::Tally;

@@ -20,12 +20,23 @@ pub struct Change {
     pub rules: Tally,
 }
 
+/// A request as it is to be stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Masked {
+    /// `None` if it is as it came
+    pub otlp: Option<Vec<u8>>,
+    pub tally: Tally,
+}
+
 impl Rules {
-    /// An `ExportTraceServiceRequest` as it is to be stored; `None` if that is as it came. It has to be valid: what cannot be read is
-    /// left as it is.
-    pub fn request(&self, request: &[u8]) -> (Option<Vec<u8>>, Tally) {
+    /// Masks an `ExportTraceServiceRequest`, which has to be valid: what cannot be read is left as it is. `None` if stand-ins would
+    /// lengthen it by more than `room` bytes.
+    pub fn request(&self, request: &[u8], room: usize) -> Option<Masked> {
         let mut walk = Walk::new(self, request, None);
-        (walk.message(Message::Request, request), walk.tally)
+        walk.room = Some(room);
+        let otlp = walk.message(Message::Request, request);
+        let tally = walk.tally;
+        walk.room.map(|_| Masked { otlp, tally })
     }
 
     /// What [`Self::request`] would change.
@@ -104,6 +115,9 @@ const BYTES: u32 = 7;
 /// The field of `ArrayValue` and `KeyValueList`
 const ITEM: u32 = 1;
 
+/// Bytes of a resource up to which its verdict is remembered.
+const LARGEST_REMEMBERED: usize = 64 << 10;
+
 /// What becomes of a field: the number and the bytes of the one that takes its place.
 type Edit = Verdict<(u32, Vec<u8>)>;
 
@@ -121,6 +135,8 @@ struct Walk<'a> {
     rules: &'a Rules,
     clues: Clues<'a>,
     reads_all: bool,
+    /// Bytes by which values may still grow. `None` when they have grown more: nothing is copied then
+    room: Option<usize>,
     tally: Tally,
     changes: Option<Vec<Change>>,
 }
@@ -131,6 +147,7 @@ impl<'a> Walk<'a> {
             rules,
             clues: rules.clues.search(request),
             reads_all: !rules.are_all_builtin(),
+            room: Some(usize::MAX),
             tally: Tally::default(),
             changes,
         }
@@ -149,7 +166,9 @@ impl<'a> Walk<'a> {
     fn field(&mut self, content: Content, bytes: &[u8]) -> Verdict<Vec<u8>> {
         let outermost = |name, reach| Position { name, reach, depth: 0 };
         match content {
-            Content::Message(Message::Resource) if self.changes.is_none() => self.resource(bytes),
+            Content::Message(Message::Resource) if self.changes.is_none() && bytes.len() <= LARGEST_REMEMBERED => {
+                self.resource(bytes)
+            }
             Content::Message(message) => self.message(message, bytes).into(),
             Content::Attribute => self.attribute(bytes, outermost("", self.rules.outermost())),
             Content::Text(name) => self.text(bytes, outermost(name, self.rules.of_field(name))),
@@ -170,7 +189,17 @@ impl<'a> Walk<'a> {
             (walk.message(Message::Resource, bytes).into(), walk.tally)
         });
         self.tally.add_all(&tally);
-        verdict
+        self.within_room(bytes.len(), verdict)
+    }
+
+    /// The verdict on a value of so many bytes, while there is room for it.
+    fn within_room(&mut self, before: usize, verdict: Verdict<Vec<u8>>) -> Verdict<Vec<u8>> {
+        if let Verdict::Changed(new) = &verdict {
+            self.room = self
+                .room
+                .and_then(|room| room.checked_sub(new.len().saturating_sub(before)));
+        }
+        self.room.map_or(Verdict::Same, |_| verdict)
     }
 
     /// A `KeyValue`, of a span or of a map at `outer`.
@@ -273,7 +302,7 @@ impl<'a> Walk<'a> {
                 rules,
             });
         }
-        verdict
+        self.within_room(before.len(), verdict)
     }
 }
 

@@ -106,6 +106,7 @@ fn card_length(text: &[u8], is_named: bool) -> Option<usize> {
 }
 
 /// Rare lengths and issuers count only if something else `is_like_card`: barcodes have 13 digits, and generated ids 17 to 19.
+/// So do round numbers, as thirty days are in nanoseconds.
 fn is_card(digits: &[u8], is_like_card: bool) -> bool {
     let values = || digits.iter().map(|digit| u32::from(digit & 0x0f));
     let start = values().take(4).fold(0, |start, digit| start * 10 + digit);
@@ -124,7 +125,8 @@ fn is_card(digits: &[u8], is_like_card: bool) -> bool {
         0 => digit,
         _ => digit * 2 % 10 + digit / 5,
     };
-    is_issued && values().rev().enumerate().map(by_luhn).sum::<u32>() % 10 == 0
+    let is_round = digits.ends_with(b"000000") && !is_like_card;
+    is_issued && !is_round && values().rev().enumerate().map(by_luhn).sum::<u32>() % 10 == 0
 }
 
 /// Whether the digits between two texts are no part of a word, a longer number, a fraction or an IBAN, and have no sign.

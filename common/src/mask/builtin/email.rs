@@ -37,8 +37,8 @@ fn address(text: &str, sign: &Range<usize>) -> Option<Range<usize>> {
         text.get(..address.start)?.as_bytes(),
         text.get(address.end..)?.as_bytes(),
     );
-    let is_login =
-        name == "git" || (sign.len() == 1 && is_user_of_url(before, after)) || has_path_or_port(before, after);
+    let is_of_ssh = name == "git" || before.ends_with(b"ssh ");
+    let is_login = is_of_ssh || (sign.len() == 1 && is_user_of_url(before, after)) || has_path_or_port(before, after);
     (!is_login && !after.starts_with(b"(")).then_some(address)
 }
 

@@ -1,7 +1,7 @@
 //! Passwords in URLs and in the strings that say how to connect to a database.
 
 use super::{Found, ends_url, ends_with, find_parameters, is_placeholder, last, leading, split, trailing};
-use memchr::{memchr, memchr_iter, memrchr};
+use memchr::{memchr, memchr_iter, memmem, memrchr};
 use std::ops::Range;
 
 /// A user without a password whose name is so long is a token.
@@ -60,14 +60,16 @@ fn in_authority(url: &[u8]) -> Option<Range<usize>> {
     (!is_image && !is_placeholder(password)).then_some(colon + 1..colon + 1 + length)
 }
 
-/// In `user:password@tcp(host)/database`, as Go's driver of MySQL has it.
+/// In `user:password@tcp(host)/database`, as Go's driver of MySQL has it, and in `jdbc:oracle:thin:user/password@host`.
 fn before_address(bytes: &[u8], at: usize) -> Option<Range<usize>> {
     let (before, after) = split(bytes, at);
-    if !after.starts_with(b"@tcp(") && !after.starts_with(b"@unix(") {
-        return None;
-    }
     let login = trailing(last(before, LONGEST_ODD), |byte| !ends_url(byte));
-    let password = split(login, memchr(b':', login)? + 1).1;
+    let separator = match memmem::find(login, b"jdbc:oracle:") {
+        Some(url) => url + memchr(b'/', split(login, url).1)?,
+        None if after.starts_with(b"@tcp(") || after.starts_with(b"@unix(") => memchr(b':', login)?,
+        None => return None,
+    };
+    let password = split(login, separator + 1).1;
     // Behind a scheme it is found as in any URL.
     (!password.starts_with(b"//") && !is_placeholder(password)).then_some(at - password.len()..at)
 }

@@ -41,7 +41,8 @@ fn find_behind_word(bytes: &[u8], about: About, found: Found<'_>) {
         let is_header =
             about.authorization || trailing_name(before).is_some_and(|name| contains(name, b"authorization"));
         // `Bearer realm="api"` asks for a token.
-        let is_challenge = run.ends_with(b"=") && after.starts_with(b"\"") && !looks_random(run);
+        let name = leading(run, |byte| byte.is_ascii_lowercase() || byte == b'_');
+        let is_challenge = split(run, name.len()).1 == b"=" && matches!(after, [b'"' | b'\\', ..]);
         if !is_challenge && (is_header || looks_random(run)) {
             found(start..done);
         }
@@ -67,7 +68,8 @@ fn token_and_rest(bytes: &[u8]) -> (&[u8], &[u8]) {
 fn looks_random(token: &[u8]) -> bool {
     let has_digit = token.iter().any(u8::is_ascii_digit);
     let has_humps = token.windows(2).any(|pair| matches!(pair, [b'a'..=b'z', b'A'..=b'Z']));
-    token.len() >= 16 || (token.len() >= 6 && (has_digit || has_humps))
+    let has_parts = token.split(|byte| *byte == b'.').count() >= 3;
+    token.len() >= 16 || (token.len() >= 6 && (has_digit || has_humps || has_parts))
 }
 
 /// `page_token` and its like are no credentials.

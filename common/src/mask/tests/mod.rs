@@ -27,6 +27,11 @@ fn text(key: &str, text: &str) -> KeyValue {
     pair(key, Value::StringValue(text.to_owned()))
 }
 
+/// `None` if the request stays as it is.
+fn masked(rules: &Rules, request: &[u8]) -> Option<Vec<u8>> {
+    rules.request(request, usize::MAX).unwrap().otlp
+}
+
 /// The attributes of a span as they are stored.
 fn stored(rules: &Rules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
     let spans = vec![Span {
@@ -43,9 +48,9 @@ fn stored(rules: &Rules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
         }],
     };
     let sent = request.encode_to_vec();
-    let masked = rules.request(&sent).0.unwrap_or(sent);
-    assert_eq!(rules.request(&masked).0, None, "masking twice changes no more");
-    let mut request = TracesData::decode(masked.as_slice()).unwrap();
+    let once = masked(rules, &sent).unwrap_or(sent);
+    assert_eq!(masked(rules, &once), None, "masking twice changes no more");
+    let mut request = TracesData::decode(once.as_slice()).unwrap();
     request.resource_spans[0].scope_spans[0].spans.remove(0).attributes
 }
 

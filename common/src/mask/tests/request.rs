@@ -1,6 +1,7 @@
 //! Where in a request rules hold, and what their actions do.
 
-use super::{ALL, pair, rules, stored, stored_text, text};
+use super::{ALL, masked, pair, rules, stored, stored_text, text};
+use crate::mask::Masked;
 use opentelemetry_proto::tonic::common::v1::{
     AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value::Value,
 };
@@ -75,8 +76,8 @@ fn every_text_is_masked_and_counted_also_when_it_is_remembered() {
     for (name, sent) in [("email", long.as_str()), ("card_number", "4111111111111111")] {
         let rules = rules(&format!("builtin = '{name}'"));
         for _ in 0..2 {
-            let (masked, tally) = rules.request(&everywhere(sent));
-            assert_eq!(masked, Some(everywhere(&format!("[masked:{name}]"))));
+            let Masked { otlp, tally } = rules.request(&everywhere(sent), usize::MAX).unwrap();
+            assert_eq!(otlp, Some(everywhere(&format!("[masked:{name}]"))));
             assert_eq!(tally.iter().collect::<Vec<_>>(), [(0, 39)]);
         }
     }
@@ -85,15 +86,26 @@ fn every_text_is_masked_and_counted_also_when_it_is_remembered() {
 #[test]
 fn a_request_without_secrets_is_not_copied() {
     for file in [ALL, "[[rule]]\nname = 'pin'\npattern = 'pin \\d+'"] {
-        assert_eq!(rules(file).request(&everywhere("pkg@1.2.3")).0, None);
+        assert_eq!(masked(&rules(file), &everywhere("pkg@1.2.3")), None);
     }
+}
+
+#[test]
+fn a_request_that_would_outgrow_its_room_is_not_given_half_masked() {
+    let (all, sent) = (rules(ALL), everywhere("a@b.de"));
+    let growth = 39 * ("[masked:email]".len() - "a@b.de".len());
+    assert_eq!(all.request(&sent, growth - 1), None);
+    assert_eq!(
+        all.request(&sent, growth).unwrap().otlp,
+        Some(everywhere("[masked:email]"))
+    );
 }
 
 #[test]
 fn an_unknown_field_with_a_secret_is_left_out() {
     let clean = everywhere("x");
     let sent = [clean.as_slice(), b"\x7a\x0fann@example.com"].concat();
-    assert_eq!(rules(ALL).request(&sent).0, Some(clean));
+    assert_eq!(masked(&rules(ALL), &sent), Some(clean));
 }
 
 #[test]
@@ -203,7 +215,8 @@ fn json_keeps_all_bytes_but_those_of_changed_values() {
             r#"{"Authorization":"Bearer [masked:bearer_token]"}"#,
         ),
         (r#"["\ud83d\nann@example.com"]"#, "[\"\u{fffd}\\n[masked:email]\"]"),
-        (r#"["a\nann@example.com \u00"#, r#"["a\n[masked:email] "#),
+        (r#"["a\nann@example.com \u00"#, r#"["a\n[masked:email] \\u00"#),
+        (r#"["a\nann@example.com \"#, r#"["a\n[masked:email] "#),
         ("[INFO] Bearer a1b2c3d4", "[INFO] Bearer [masked:bearer_token]"),
     ] {
         assert_eq!(stored_text(&all, sent), masked);
