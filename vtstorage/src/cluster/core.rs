@@ -12,7 +12,7 @@ use super::raft::Consensus;
 use super::split_recovery::Rival;
 use super::witnesses::{Remembered, Witnesses};
 use common::cluster::{
-    AskedLimit, ClusterId, ClusterState, DiskLimit, GivenFlags, Incarnation, Member, MemberState, MoveLimits,
+    AskedLimit, ClusterId, ClusterState, DiskLimit, Erasures, GivenFlags, Incarnation, Member, MemberState, MoveLimits,
     NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings,
 };
 use parking_lot::Mutex;
@@ -36,6 +36,10 @@ pub trait LocalStore: Send + Sync + 'static {
         0
     }
 
+    /// It answers no reads until it has carried out an erasure that the others have.
+    fn is_behind_with(&self, _erasures: &Erasures) -> bool {
+        false
+    }
     /// Its disk does not answer, so that nothing can be stored now.
     fn disk_hangs(&self) -> bool {
         false
@@ -61,6 +65,16 @@ pub trait LocalStore: Send + Sync + 'static {
     /// The first day that there is room for; 0 where there is for all.
     fn first_day_with_room(&self) -> u32 {
         0
+    }
+
+    /// It needs the space of the days in the bin before this one; 0 where it needs none.
+    fn bin_needed_before(&self) -> u32 {
+        0
+    }
+
+    /// For how long days are to stay in the bin.
+    fn bin_period(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// A limit of its disk that would delete days and waits for an operator.
@@ -151,6 +165,8 @@ pub(crate) struct Core {
     pub(crate) departed: Departed,
     /// The consensus from which this node is called, if that was begun after its own
     pub(crate) summoned: watch::Sender<Option<ClusterId>>,
+    /// When the last message of its own consensus came
+    pub(crate) last_called: Mutex<Option<BootInstant>>,
     pub(crate) witnesses: Witnesses,
     /// The highest version of the state that an insert or select node has named
     pub(crate) named: AtomicU64,

@@ -11,12 +11,13 @@
 //! Who follows forgets what it knew. So only a node may begin of which the others know nothing newer, neither when it is told
 //! to nor when it does it. Of several that know the same only the one with the lowest id may.
 
+use super::boot_instant::BootInstant;
 use super::core::Core;
 use super::disk::{self, Batch, Family, MetaDisk};
 use super::peer::Peers;
 use super::reach::{introductions, reached};
 use super::{identity, raft, reunion, split_recovery};
-use common::cluster::{ClusterId, Member, NodeId};
+use common::cluster::{ClusterId, Member, NodeId, READ_LEASE};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -211,6 +212,7 @@ impl Core {
     pub(super) async fn take_part_in(&self, consensus: ClusterId) -> Result<(), String> {
         let own = self.identity.consensus();
         if own == Some(consensus) {
+            *self.last_called.lock() = Some(BootInstant::now());
             return Ok(());
         }
         let is_foreign = || format!("node {} belongs to another cluster or none", self.id());
@@ -286,7 +288,10 @@ impl Core {
     /// just back with its disk has a majority by itself.
     pub(super) fn goes_on(&self) -> bool {
         let is_back = self.restarted && self.started.elapsed() <= JUST_STARTED;
-        self.has_majority() && (!is_back || self.consensus.view().voters.len() > 1)
+        let view = self.consensus.view();
+        // A node that does not vote goes on asking the old leader for leases. If that has begun anew, it answers for another majority.
+        let is_led = view.is_leader || self.last_called.lock().is_some_and(|at| at.elapsed() < READ_LEASE);
+        self.has_majority() && is_led && (!is_back || view.voters.len() > 1)
     }
 
     /// Whether another member says so: this node may have been started a moment ago.

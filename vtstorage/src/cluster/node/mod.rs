@@ -98,6 +98,7 @@ impl ClusterNode {
             live: Default::default(),
             departed: Default::default(),
             summoned: watch::Sender::new(None),
+            last_called: Default::default(),
             witnesses,
             named: Default::default(),
             hints: Default::default(),

@@ -88,7 +88,10 @@ async fn who_is_left_follows_and_so_does_who_comes_back_after_all() {
     cluster.until_in_sync().await;
     until_all_know_the_same(&cluster).await;
     let (voters, others) = voters(&cluster);
-    let ([left, back, lost], other) = (voters[..].try_into().unwrap(), others[0]);
+    // The node that does not vote goes on asking the leader for leases.
+    let (left, other) = (cluster.leader().await, others[0]);
+    let followers: Vec<usize> = voters.into_iter().filter(|at| *at != left).collect();
+    let [back, lost] = followers[..].try_into().unwrap();
     for at in [back, lost] {
         cluster.kill(at).await;
     }
