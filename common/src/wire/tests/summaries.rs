@@ -208,3 +208,17 @@ fn summaries_survive() {
     golden::same(ANSWERS, "summaries", &bytes);
     assert_eq!(decode_answer(&bytes, Schema::V2).unwrap(), answer);
 }
+
+#[test]
+fn differences_over_time_are_asked_only_of_nodes_that_know_them() {
+    let size = BucketSize::Week;
+    let (selection, time) = (Filter::None, Some(Bucket { size, offset: 1.0 }));
+    let plan = Plan {
+        shape: Shape::DifferencesOverTime(DifferencesQuery { selection, time }, 10),
+        ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    };
+    let bytes = encode_plan(&plan, Schema::V3).unwrap();
+    golden::same("plans-v3.txt", "differences over time", &bytes);
+    assert_eq!(decode_plan(&bytes, Schema::V3).unwrap(), plan);
+    assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
+}
