@@ -11,13 +11,14 @@ import { load } from './corpus.js';
 /**
  * Starts `vtsingle` out of the folder that `VT_BIN_DIR` names.
  * @param {string[]} [flags] More of them
+ * @param {string} [data] Where it keeps spans, if a test needs to know
  * @returns {Promise<Server>} Once it serves
  */
-export async function start(flags = []) {
+export async function start(flags = [], data) {
   const programs = process.env['VT_BIN_DIR'];
   if (!programs) throw new Error('VT_BIN_DIR must name the folder with the program vtsingle');
   const folder = await mkdtemp(join(tmpdir(), 'ui-test-'));
-  const own = [`--storageDataPath=${folder}/data`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
+  const own = [`--storageDataPath=${data ?? join(folder, 'data')}`, '--httpListenAddr=127.0.0.1:0', '--otlpGRPCListenAddr='];
   // These would be taken for flags.
   const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^vt_/i.test(name)));
   const program = spawn(join(programs, 'vtsingle'), [...own, ...flags], { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });

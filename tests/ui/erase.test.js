@@ -1,0 +1,153 @@
+// Erasing in the page: a trace and a filter, behind a question with the numbers, and only with the right.
+
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { accessible, open, still } from './support/browser.js';
+import { send } from './support/otlp.js';
+import { start } from './support/server.js';
+
+/** @typedef {import('./support/server.js').Server} Server */
+
+// The hash of "open sesame".
+const user = (/** @type {string} */ name, /** @type {string[]} */ rights) => `
+[[user]]
+name = "${name}"
+password_hash = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su"
+rights = ${JSON.stringify(rights)}
+tenants = ["0:0"]
+`;
+
+/** @type {Awaited<ReturnType<typeof open>>} */
+let browser;
+/** Without users @type {Server} */
+let server;
+let folder = '';
+let token = '';
+
+before(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'ui-erase-'));
+  [browser, server] = await Promise.all([open(), start([], join(folder, 'data'))]);
+  token = await readFile(join(folder, 'data', 'operator.token'), 'utf8');
+});
+after(async () => {
+  await browser.close();
+  await server.stop();
+  await rm(folder, { recursive: true });
+});
+
+const id = (/** @type {number} */ number) => number.toString(16).padStart(32, '0');
+
+/** A request and a query below it, both of a customer. @param {number} number @param {string} customer @param {number} [hours] Ago */
+function trace(number, customer, hours = 0.1) {
+  const span = { trace: id(number), service: 'shop', start: Date.now() - hours * 3_600_000, duration: 5, attributes: { customer } };
+  return [
+    { ...span, id: '0000000000000001', name: 'GET /cart', kind: 2 },
+    { ...span, id: '0000000000000002', parent: '0000000000000001', name: 'SELECT', kind: 3 },
+  ];
+}
+
+/** @param {string} filter */
+async function spans(filter) {
+  const body = new URLSearchParams({ query: `${filter} | stats count() spans` });
+  return Number((await (await fetch(`${server.url}/select/logsql/query`, { method: 'POST', body })).json()).spans);
+}
+
+/** @param {string} path */
+async function dialogAt(path) {
+  const page = await browser.page(`${server.url}/ui/${path}`, { mayFail: true });
+  await page.getByRole('button', { name: 'Erase…' }).click();
+  const dialog = page.getByRole('dialog', { name: /^Erase/ });
+  const press = (/** @type {string} */ name) => dialog.getByRole('button', { name, exact: true }).click();
+  await dialog.getByLabel('token').fill(token);
+  return { page, dialog, press };
+}
+
+test('a trace is erased with the token, once its number is typed', async () => {
+  await send(server.url, [...trace(1, 'ann'), ...trace(2, 'ann')]);
+  const { page, dialog, press } = await dialogAt(`trace/${id(1)}`);
+  await dialog.getByLabel('token').fill('wrong');
+  await press('Count');
+  await dialog.getByRole('alert').getByText('token').waitFor();
+  await dialog.getByLabel('token').fill(token);
+  await accessible(page);
+  await press('Count');
+  await dialog.getByText('Erase 1 trace with 2 spans').waitFor();
+  await dialog.getByLabel('type the number').fill('2');
+  await page.keyboard.press('Enter');
+  assert.ok(await dialog.getByRole('button', { name: 'Erase', exact: true }).isDisabled());
+  assert.equal(await spans('"span_attr:customer":=ann'), 4);
+
+  const saved = page.waitForEvent('download');
+  await press('Save the spans first');
+  await (await saved).saveAs(join(folder, 'saved'));
+  assert.match(await readFile(join(folder, 'saved'), 'utf8'), /GET \/cart/);
+  await dialog.getByLabel('type the number').fill('1');
+  await browser.picture(page, 'erase-question');
+  await accessible(page);
+  await press('Erase');
+  await dialog.getByText('Erased 1 trace with 2 spans').waitFor();
+  await browser.picture(page, 'erase-done');
+  assert.deepEqual([await spans(`trace_id:=${id(1)}`), await spans('"span_attr:customer":=ann')], [0, 2]);
+  await Promise.all([page.waitForEvent('load'), press('Close')]);
+  await still(page);
+  assert.equal(await page.getByText('GET /cart').count(), 0);
+});
+
+test('a filter erases what is listed unless it is widened, and nothing that was not counted', async () => {
+  await send(server.url, [...trace(3, 'bob'), ...trace(4, 'bob', 30), ...trace(5, 'eve')]);
+  const { page, dialog, press } = await dialogAt(`?q=${encodeURIComponent('"span_attr:customer":=bob')}`);
+  await dialog.getByLabel('One attribute').check();
+  await dialog.getByLabel('Key').fill('customer');
+  await browser.picture(page, 'erase-filter');
+  await press('Count');
+  await dialog.getByText('Erase the attribute “customer” of 1 span in 1 trace').waitFor();
+  await press('Back');
+  await dialog.getByLabel('At all times').check();
+  await dialog.getByLabel('Among all spans').check();
+  await press('Count');
+  await dialog.getByText('of 4 spans in 2 traces').waitFor();
+
+  await send(server.url, trace(6, 'bob'));
+  await dialog.getByLabel('type the number').fill('4');
+  await press('Erase');
+  await dialog.getByRole('alert').getByText(/./).waitFor();
+  assert.equal(await spans('"span_attr:customer":=bob'), 6);
+  await press('Count');
+  await dialog.getByLabel('type the number').fill('6');
+  await press('Erase');
+  await dialog.getByText('Erased the attribute “customer” of 6 spans in 3 traces').waitFor();
+  const left = ['"span_attr:customer":=bob', '"span_attr:customer":=eve', `trace_id:=${id(3)}`];
+  assert.deepEqual(await Promise.all(left.map(spans)), [0, 2, 2]);
+});
+
+test('it is offered to those with the right, and not for all spans or behind pipes', async (context) => {
+  const file = join(folder, 'users.toml');
+  await writeFile(file, user('ann', ['select', 'erase']) + user('bob', ['select', 'admin']));
+  const guarded = await start([`--auth.config=${file}`]);
+  context.after(guarded.stop);
+  const page = await browser.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
+  const offer = page.getByRole('button', { name: 'Erase…' });
+  const signIn = async (/** @type {string} */ name) => {
+    await page.getByLabel('Name', { exact: true }).fill(name);
+    await page.getByLabel('Password').fill('open sesame');
+    await Promise.all([page.waitForResponse((answer) => answer.url().includes('/ui/about') && answer.ok()), page.keyboard.press('Enter')]);
+    await still(page);
+  };
+  await signIn('bob');
+  assert.equal(await offer.count(), 0);
+  await page.context().clearCookies();
+  await page.reload();
+  await signIn('ann');
+  await offer.click();
+  const dialog = page.getByRole('dialog', { name: /^Erase/ });
+  await dialog.getByRole('button', { name: 'Count' }).click();
+  await dialog.getByText('Nothing matches').waitFor();
+  for (const filter of ['', 'name:=x | filter duration:>1s']) {
+    await page.goto(`${guarded.url}/ui/?q=${encodeURIComponent(filter)}`);
+    await still(page);
+    assert.equal(await offer.count(), 0, filter);
+  }
+});
