@@ -1,9 +1,11 @@
 // Two traces compared, and one with what is usual.
 
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { open } from './support/browser.js';
+import { open, server } from './support/browser.js';
 import { PLANTED } from './support/corpus.js';
+import { send } from './support/otlp.js';
 
 /** @type {Awaited<ReturnType<typeof open>>} */
 let browser;
@@ -12,13 +14,29 @@ after(() => browser.close());
 
 test('the step that made a trace slow comes first, and leads to its span', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
-  await page.getByRole('button', { name: 'Compare' }).click();
-  await page.getByRole('link', { name: 'With the usual one' }).click();
+  await page.getByRole('link', { name: 'Compare with usual' }).click();
   const first = page.getByRole('row').nth(1);
   await first.filter({ hasText: 'orders SELECT stock' }).waitFor();
   await browser.picture(page, 'compare-usual');
   await first.getByRole('link').first().click();
   await page.getByRole('complementary', { name: 'Details' }).getByRole('heading', { name: 'SELECT stock' }).waitFor();
+});
+
+test('another trace is named by its id, and attributes that differ are listed', async () => {
+  const [one, other] = [randomBytes(16).toString('hex'), randomBytes(16).toString('hex')];
+  const span = { id: '00000000000000a1', service: 'shop', name: 'quote', kind: 2, start: Date.now() - 600_000 };
+  await send(server, [
+    { ...span, trace: one, duration: 90, version: '5.3.0', attributes: { engine: 'new', same: 1 } },
+    { ...span, trace: other, duration: 10, version: '5.2.4', attributes: { same: 1 } },
+  ]);
+  const page = await browser.page(`trace/${one}`);
+  await page.getByRole('button', { name: 'Compare with another trace' }).click();
+  await page.getByRole('textbox', { name: 'Id of another trace' }).fill(other);
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'shop service.version 5.3.0, there 5.2.4' }).waitFor();
+  await page.getByRole('button', { name: 'Attributes' }).click();
+  await page.getByRole('row', { name: 'shop quote engine new none' }).waitFor();
+  assert.equal(await page.getByRole('row', { name: /same/ }).count(), 0);
 });
 
 test('Back leads to the order before', async () => {

@@ -144,7 +144,7 @@ test('rows show the attribute that was chosen last, whatever answer comes last',
 
 test('Back leads to the form of a comparison also while traces are being read', async () => {
   const page = await browser.page('compare');
-  const release = await hold(page, /ui\/outline/);
+  const release = await hold(page, /select\/ui\/compare/);
   const field = page.getByRole('textbox', { name: 'Id of this trace' });
   await field.fill(PLANTED.slow);
   await page.getByRole('button', { name: 'Compare' }).click();

@@ -187,12 +187,73 @@ test('a missing parent and clocks that differ are told', async () => {
   const orphan = await browser.page(`trace/${PLANTED.orphan}`);
   await orphan.getByText(/not stored: not sampled, not sent, or lost/).waitFor();
   const skewed = await browser.page(`trace/${PLANTED.skewed}`);
-  await tree(skewed)
-    .getByRole('row', { name: /ahead of its time/ })
-    .click();
-  await details(skewed)
-    .getByText(/the clocks of the two differ/)
+  await skewed.getByText('Clocks differ, and were corrected: 1 span of catalogue moved 20.0 ms later.').waitFor();
+  await skewed.getByRole('button', { name: 'Show a span that was moved' }).click();
+  await details(skewed).getByText('Shown 20.0 ms later than it says').waitFor();
+  const beyond = await tree(skewed).evaluate((element) => element.scrollHeight - element.clientHeight);
+  assert.equal(beyond, 0, 'two rows do not scroll');
+});
+
+test('a wait in a queue is named and drawn, and the trace opens at its request', async () => {
+  const service = `queue-${randomBytes(4).toString('hex')}`;
+  const [request, sent, taken] = ['00000000000000a1', '00000000000000a2', '00000000000000a3'];
+  const spans = Array.from({ length: 26 }, (_, at) => {
+    const [trace, start] = [randomBytes(16).toString('hex'), Date.now() - 600_000 - at * 60_000];
+    return [
+      { trace, id: request, service, name: 'order', kind: 2, start, duration: 100 },
+      { trace, id: sent, parent: request, service, name: 'send', kind: 4, start: start + 90, duration: 5 },
+      { trace, id: taken, parent: sent, service, name: 'take', kind: 5, start: start + 95 + (at ? 20 : 20_800), duration: 30 },
+    ];
+  }).flat();
+  await send(server, spans);
+  const page = await browser.page(`trace/${spans[0]?.trace}`);
+  const cause = firstCause(page, /take.*waited 20.8 s, usually 20.0 ms/);
+  await cause.waitFor();
+  await page.getByRole('img', { name: /^Shown: 0 ns to 115 ms of 20.9 s/ }).waitFor();
+  await cause.click();
+  await isSelected(page, /take.*waited 20.8 s/);
+  await page.waitForURL(/zoom=all/);
+  const [line, lane] = await Promise.all(['.span-wait', '.span-lane'].map((part) => selected(page).locator(part).boundingBox()));
+  assert.ok(line && lane && line.height <= 2 && line.width > lane.width * 0.9);
+  await page.getByRole('button', { name: 'The request' }).click();
+  await page.waitForURL((url) => !url.search.includes('zoom='));
+});
+
+test('siblings that differ in a number are one row, which stays shut for a link to one of them', async () => {
+  const [trace, start, root] = [randomBytes(16).toString('hex'), Date.now() - 600_000, '00000000000000ff'];
+  const id = (/** @type {number} */ at) => String(at + 1).padStart(16, '0');
+  const span = { trace, service: 'shop', kind: 1 };
+  const shards = Array.from({ length: 90 }, (_, at) => ({
+    ...span,
+    id: id(at),
+    parent: root,
+    name: `shard ${at}`,
+    start: start + at,
+    duration: 1,
+  }));
+  await send(server, [{ ...span, id: root, name: 'all', start, duration: 90 }, ...shards]);
+  const page = await browser.page(`trace/${trace}?span=${id(70)}`);
+  await isSelected(page, /^shop, shard 70,/);
+  await tree(page)
+    .getByRole('row', { name: /^shop, shard <N>, 90 calls/, expanded: false })
     .waitFor();
+  assert.equal(await tree(page).getAttribute('aria-rowcount'), '4');
+});
+
+test('a long value opens wide, with its JSON laid out', async () => {
+  const trace = randomBytes(16).toString('hex');
+  const attributes = { order: JSON.stringify({ items: Array.from({ length: 9 }, (_, sku) => ({ sku })) }) };
+  await send(server, [
+    { trace, id: '00000000000000a1', service: 'shop', name: 'get', kind: 2, start: Date.now() - 600_000, duration: 9, attributes },
+  ]);
+  const page = await browser.page(`trace/${trace}`);
+  await details(page).getByRole('button', { name: 'All of it: order' }).click();
+  const whole = page.getByRole('dialog', { name: 'order' }).getByRole('region');
+  assert.equal(await whole.textContent(), JSON.stringify(JSON.parse(attributes.order), null, 2));
+  assert.ok(((await whole.boundingBox())?.width ?? 0) > 1000);
+  await page.keyboard.press('Escape');
+  await whole.waitFor({ state: 'detached' });
+  assert.ok(await details(page).isVisible());
 });
 
 test('links lead both ways, and a linked trace lies in the same timeline', async () => {

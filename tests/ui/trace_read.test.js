@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventsOf } from '../../vtselect/ui/trace/events.js';
 import { jaegerOutline, jaegerSpan } from '../../vtselect/ui/trace/jaeger.js';
+import { laidOut } from '../../vtselect/ui/trace/laid_out.js';
 import { readOtlp } from '../../vtselect/ui/trace/otlp.js';
 import { readOutline, serviceOf } from '../../vtselect/ui/trace/outline.js';
 import { address, linksOn } from '../../vtselect/ui/trace/templates.js';
@@ -93,6 +94,13 @@ test('a trace of Jaeger is read with parents, failures and links', () => {
     [full.events[0], full.links[0]?.traceId, full.resource.length],
     [{ name: 'retry', at: 100_000, attributes: [] }, 'ff', 2],
   );
+});
+
+test('JSON is laid out with its numbers as they are, and other texts stay', () => {
+  const text = String.raw`{"id":9007199254740993,"none":{},"list":[1.0,"]"],"of":[{"say":"a\nb \u00e4\\n"}]}`;
+  const lines = ['{', '  "id": 9007199254740993,', '  "none": {},', '  "list": [1.0, "]"],', '  "of": [', '    {', '      "say": "a'];
+  assert.equal(laidOut(text), [...lines, '        b ä\\n"', '    }', '  ]', '}'].join('\n'));
+  for (const other of ['{cut: off', '[INFO] started', '"text"']) assert.equal(laidOut(other), other);
 });
 
 test('events are put together from the fields of a row', () => {

@@ -2,6 +2,7 @@
 
 use super::UiApi;
 use super::error::ApiError;
+use crate::findings::trace::TraceReader;
 use crate::http::{Params, mark_partial};
 use crate::query::{AnswerKind, QueryRequest, QuerySession};
 use axum::extract::FromRequestParts;
@@ -58,6 +59,17 @@ impl Call {
         QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
     }
 
+    pub(super) async fn begin(&self, api: &UiApi) -> Result<QuerySession, ApiError> {
+        Ok(api.runner.begin(self.tenant, None, self.asked()?).await?)
+    }
+
+    pub(super) fn reader<'a>(&self, session: &'a QuerySession) -> TraceReader<'a> {
+        TraceReader {
+            session,
+            tenant: self.tenant,
+        }
+    }
+
     /// Begins questions whose answers must lack nothing, whatever the client allows.
     pub(super) async fn complete(&self, api: &UiApi) -> Result<QuerySession, ApiError> {
         let asked = QueryRequest {
@@ -87,7 +99,7 @@ impl Call {
                 limit: None,
             }),
         };
-        let session = api.runner.begin(self.tenant, None, self.asked()?).await?;
+        let session = self.begin(api).await?;
         let Answer::Rows { parts, .. } = session.whole(plan).await? else {
             return Err(ApiError::unexpected());
         };

@@ -2,6 +2,7 @@
 
 mod about;
 mod call;
+mod compare;
 mod counters;
 mod edges;
 mod error;
@@ -18,7 +19,9 @@ mod status;
 mod stores;
 #[cfg(test)]
 mod tests;
-mod tree;
+#[cfg(test)]
+mod tests_of_traces;
+mod unusual;
 
 pub use links::UiConfig;
 pub use page::HOME;
@@ -112,10 +115,14 @@ impl UiApi {
     pub(crate) fn router(self) -> Router {
         let calls = Router::new()
             .route("/about", get(about::about))
+            .route("/compare", get(compare::compare))
+            .route("/explain", post(outline::explain))
             .route("/outline", get(outline::outline))
             .route("/session", post(session::begin).delete(session::end))
             .route("/spans", get(spans::spans))
             .route("/status", get(status::status))
+            .route("/unusual", get(unusual::unusual))
+            .route("/usual", get(unusual::usual))
             .with_state(Arc::new(self));
         page::router().nest(BASE, calls)
     }

@@ -1,49 +1,119 @@
 //! `outline`: what a timeline needs of all spans of some traces, in columns: about 40 bytes for a span, so that large traces
-//! are drawn at once. What else a span has, `spans` gives.
+//! are drawn at once. What else a span has, `spans` gives. `explain` does the same for a trace that is not stored.
 
 use super::UiApi;
-use super::call::Call;
+use super::call::{Call, json_response};
 use super::error::ApiError;
-use super::tree::{self, TimelineSpan};
-use crate::http::json;
+use super::unusual::{cause_json, wait_json};
+use crate::findings::trace::{Explained, Outline, OutlineSpan, OutlineTexts, Parent, Repeats};
+use crate::http::{json, read_body};
+use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
-use common::ids::TraceId;
-use common::query::{Column, Filter, Projection, RowPart, RowValues, SpanField};
-use common::value::AttrValue;
-use hashbrown::HashMap;
+use common::ids::{SpanId, TraceId};
+use common::query::{Column, SpanField};
+use common::span::{SpanKind, StatusCode};
+use common::time::UnixNanos;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The most traces in one request.
 const MAX_TRACES: usize = 100;
 /// The most attributes in one request. Each span shows the first of them that it has.
 const MAX_ATTRIBUTES: usize = 20;
+/// The largest outline that is posted: about a million spans.
+const MAX_BODY: usize = 32 << 20;
+/// How many times its size a posted outline takes while it is explained.
+const MEMORY_PER_BYTE: usize = 16;
 
-/// What is read of each span, in the order of [`Outlines::span`].
-const FIELDS: [SpanField; 7] = [
-    SpanField::SpanId,
-    SpanField::ParentSpanId,
-    SpanField::Start,
-    SpanField::Duration,
-    SpanField::Kind,
-    SpanField::StatusCode,
-    SpanField::Name,
-];
-
-/// `GET /select/ui/outline?trace_id=…&column=…`; both may repeat. Unknown traces are left out.
+/// `GET /select/ui/outline?trace_id=…&column=…`; both may repeat. Unknown traces are left out. With `explain=1` clocks are
+/// corrected, and each trace has what it says by itself.
 pub(super) async fn outline(State(api): State<Arc<UiApi>>, call: Call) -> Result<Response, ApiError> {
-    let traces: Vec<TraceId> = call.ids("trace_id", MAX_TRACES)?;
-    let mut columns = Vec::new();
-    // Of one trace all spans have the same id, and there may be many.
-    if traces.len() > 1 {
-        columns.push(Column::Field(SpanField::TraceId));
+    let ids: Vec<TraceId> = call.ids("trace_id", MAX_TRACES)?;
+    let explains = match call.params.get("explain") {
+        None | Some("0") => false,
+        Some("1") => true,
+        Some(other) => return Err(ApiError::bad_request(format!("explain must be 1 or 0, not {other:?}"))),
+    };
+    let attributes = call.params.all("column").take(MAX_ATTRIBUTES).flat_map(attribute);
+    let attributes = attributes.collect();
+    let session = call.begin(&api).await?;
+    let outlines = call.reader(&session).outlines(&ids, attributes).await?;
+    let partial = session.is_partial();
+    let body = session.work(move |_| write(outlines, explains, partial)).await?;
+    session.answered();
+    Ok(json_response(body, partial))
+}
+
+/// A trace as the page posts it: its spans by column, as in an answer.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PostedOutline {
+    /// Nanoseconds since 1970, as a text
+    origin: String,
+    parent: Vec<i64>,
+    start: Vec<i64>,
+    duration: Vec<i64>,
+    kind: Vec<u8>,
+    status: Vec<u8>,
+    name: Vec<u32>,
+    service: Vec<u32>,
+    names: Vec<Arc<str>>,
+    services: Vec<Arc<str>>,
+}
+
+impl PostedOutline {
+    fn read(body: &[u8]) -> Result<Outline, String> {
+        let posted: Self = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+        let origin = posted.origin.parse().map_err(|error| format!("origin: {error}"))?;
+        let count = posted.parent.len();
+        let lengths = [
+            ("start", posted.start.len()),
+            ("duration", posted.duration.len()),
+            ("kind", posted.kind.len()),
+            ("status", posted.status.len()),
+            ("name", posted.name.len()),
+            ("service", posted.service.len()),
+        ];
+        if let Some((column, length)) = lengths.into_iter().find(|(_, length)| *length != count) {
+            return Err(format!("{column} has {length} values, parent has {count}"));
+        }
+        let span = |at: usize| OutlineSpan {
+            id: SpanId((at as u64).to_be_bytes()),
+            parent: Parent::of_number(posted.parent[at]),
+            start: posted.start[at],
+            duration: posted.duration[at],
+            kind: SpanKind(posted.kind[at].into()),
+            status: StatusCode(posted.status[at].into()),
+            name: posted.name[at],
+            service: posted.service[at],
+            ..OutlineSpan::default()
+        };
+        let spans = (0..count).map(span).collect();
+        let texts = OutlineTexts {
+            names: posted.names,
+            services: posted.services,
+            attributes: Vec::new(),
+        };
+        Outline::given(UnixNanos(origin), spans, texts)
     }
-    columns.extend(FIELDS.map(Column::Field));
-    columns.push(Column::service());
-    columns.extend(call.params.all("column").take(MAX_ATTRIBUTES).flat_map(attribute));
-    let (wanted, projection) = (traces.clone(), Projection::Columns(columns));
-    let write = move |parts: Vec<RowPart>, partial| Ok(write(&traces, &parts, partial));
-    call.rows(&api, &wanted, Filter::All, projection, write).await
+}
+
+/// `POST /select/ui/explain`: answers as `outline?explain=1` does. The id of a span is its place in what was posted. Nothing is
+/// stored, and nothing that is stored is read.
+pub(super) async fn explain(State(api): State<Arc<UiApi>>, call: Call, body: Body) -> Result<Response, ApiError> {
+    let body = read_body(body, MAX_BODY, "outline").await?;
+    let session = call.begin(&api).await?;
+    let memory = body.len().saturating_mul(MEMORY_PER_BYTE);
+    session.context().reserve(memory, "explaining a file")?;
+    let explained = session.work(move |_| {
+        let outline = PostedOutline::read(&body).map_err(|why| ApiError::bad_request(format!("outline: {why}")))?;
+        write(vec![outline], true, false)
+    });
+    let body = explained.await?;
+    session.answered();
+    Ok(json_response(body, false))
 }
 
 /// Where an attribute may stand. It is named as in LogsQL, or by its key alone: then it is one of the span or of its resource.
@@ -63,158 +133,122 @@ fn attribute(name: &str) -> Vec<Column> {
     }
 }
 
-/// Texts, each once.
-#[derive(Default)]
-struct Texts {
-    places: HashMap<Arc<str>, u32>,
-    list: Vec<Arc<str>>,
-}
-
-impl Texts {
-    fn place(&mut self, text: Arc<str>) -> u32 {
-        let next = self.list.len() as u32;
-        *self.places.entry(text).or_insert_with_key(|text| {
-            self.list.push(text.clone());
-            next
-        })
-    }
-}
-
-/// The outlines of traces, as they are put together out of rows.
-#[derive(Default)]
-struct Outlines {
-    traces: HashMap<TraceId, Vec<TimelineSpan>>,
-    names: Texts,
-    services: Texts,
-    attributes: Texts,
-}
-
-impl Outlines {
-    /// Takes spans of the trace `only` or, without it, of those that the first column names.
-    fn take(&mut self, columns: &[RowValues], rows: usize, only: Option<TraceId>) {
-        for row in 0..rows {
-            let mut values = columns.iter().map(|column| column.get(row));
-            let trace = only.or_else(|| values.next()??.as_str()?.parse().ok());
-            if let (Some(trace), Some(span)) = (trace, self.span(values)) {
-                self.traces.entry(trace).or_default().push(span);
-            }
-        }
-    }
-
-    /// A span out of the values behind that of its trace.
-    fn span(&mut self, mut values: impl Iterator<Item = Option<AttrValue>>) -> Option<TimelineSpan> {
-        let mut next = || values.next().flatten();
-        let id = next()?.as_str()?.parse().ok()?;
-        let parent = next().and_then(|parent| parent.as_str()?.parse().ok());
-        let (start, duration) = (number(next()), number(next()));
-        // Numbers that OTLP does not define count as nothing said.
-        let (kind, status) = (number(next()), number(next()));
-        let (name, service) = (text(next()), text(next()));
-        let attribute = values
-            .flatten()
-            .map(|value| text(Some(value)))
-            .find(|text| !text.is_empty());
-        Some(TimelineSpan {
-            start,
-            id,
-            kind: u8::try_from(kind).ok().filter(|kind| *kind <= 5).unwrap_or_default(),
-            name: self.names.place(name),
-            parent,
-            duration,
-            status: u8::try_from(status)
-                .ok()
-                .filter(|status| *status <= 2)
-                .unwrap_or_default(),
-            service: self.services.place(service),
-            attribute: attribute.map(|text| self.attributes.place(text)),
-        })
-    }
-}
-
-/// A number that is not negative; large ones come as texts.
-fn number(value: Option<AttrValue>) -> u64 {
-    match value {
-        Some(AttrValue::Int(number)) => u64::try_from(number).unwrap_or_default(),
-        Some(AttrValue::Str(text)) => text.parse().unwrap_or_default(),
-        _ => 0,
-    }
-}
-
-fn text(value: Option<AttrValue>) -> Arc<str> {
-    match value {
-        None => Arc::default(),
-        Some(AttrValue::Str(text)) => text,
-        Some(value) => value.to_text().into(),
-    }
-}
-
-/// The answer, with the traces in the order in which they were asked for.
-fn write(ids: &[TraceId], parts: &[RowPart], partial: bool) -> Vec<u8> {
-    let mut outlines = Outlines::default();
-    let only = ids.first().copied().filter(|_| ids.len() == 1);
-    for part in parts {
-        if let RowPart::Columns(rows) = part {
-            outlines.take(&rows.columns, rows.len, only);
-        }
-    }
+/// The answer for traces that share their texts.
+fn write(outlines: Vec<Outline>, explains: bool, partial: bool) -> Result<Vec<u8>, ApiError> {
+    let texts = outlines.first().map(|first| first.texts.clone()).unwrap_or_default();
     let mut out = b"{\"traces\":[".to_vec();
-    for id in ids {
-        if let Some(mut spans) = outlines.traces.remove(id) {
-            tree::order(&mut spans);
-            write_trace(&mut out, *id, &spans);
-            out.push(b',');
+    for outline in outlines {
+        if explains {
+            let trace = Explained::new(outline)?;
+            write_spans(&mut out, &trace.outline);
+            write_explanation(&mut out, &trace);
+        } else {
+            write_spans(&mut out, &outline);
+            out.push(b'}');
         }
+        out.extend_from_slice(b"},");
     }
     close(&mut out);
     for (name, texts) in [
-        ("names", &outlines.names),
-        ("services", &outlines.services),
-        ("attributes", &outlines.attributes),
+        ("names", &texts.names),
+        ("services", &texts.services),
+        ("attributes", &texts.attributes),
     ] {
-        list(&mut out, name, &texts.list, |out, text| json::string(out, text));
+        list(&mut out, name, texts, |out, text| json::string(out, text));
     }
-    out.extend_from_slice(if partial {
-        b",\"partial\":true}"
-    } else {
-        b",\"partial\":false}"
-    });
-    out
+    out.extend_from_slice(format!(",\"partial\":{partial}}}").as_bytes());
+    Ok(out)
 }
 
-fn write_trace(out: &mut Vec<u8>, id: TraceId, spans: &[TimelineSpan]) {
-    let start = spans.first().map_or(0, |span| span.start);
+/// Opens a trace and its columns, and closes neither.
+fn write_spans(out: &mut Vec<u8>, outline: &Outline) {
     out.extend_from_slice(b"{\"trace_id\":\"");
-    json::hex(out, &id.0);
+    json::hex(out, &outline.id.0);
     out.extend_from_slice(b"\",\"start\":\"");
-    json::unsigned(out, start);
+    json::unsigned(out, outline.origin.0);
     out.extend_from_slice(b"\",\"spans\":{\"id\":[");
-    for span in spans {
+    for span in &outline.spans {
         out.push(b'"');
         json::hex(out, &span.id.0);
         out.extend_from_slice(b"\",");
     }
     close(out);
-    list(out, "parent", &tree::parents(spans), |out, parent| {
-        json::signed(out, *parent)
+    let spans = || outline.spans.iter();
+    numbers(out, "parent", spans().map(|span| span.parent.number()));
+    numbers(out, "start", spans().map(|span| span.start));
+    numbers(out, "duration", spans().map(|span| span.duration));
+    numbers(out, "kind", spans().map(|span| span.kind.0.into()));
+    numbers(out, "status", spans().map(|span| span.status.0.into()));
+    numbers(out, "name", spans().map(|span| span.name.into()));
+    numbers(out, "service", spans().map(|span| span.service.into()));
+    numbers(
+        out,
+        "attribute",
+        spans().map(|span| span.attribute.map_or(-1, i64::from)),
+    );
+}
+
+/// More columns, and what is said of the trace as a whole. Times are written as what they lack of the duration: most spans have no
+/// children, and so take one digit.
+fn write_explanation(out: &mut Vec<u8>, trace: &Explained) {
+    let spans = || trace.outline.spans.iter().enumerate();
+    numbers(
+        out,
+        "covered",
+        spans().map(|(at, span)| span.duration - trace.self_times[at]),
+    );
+    let passed = |at: usize, span: &OutlineSpan| trace.path.on[at].then(|| span.duration - trace.path.time[at]);
+    numbers(out, "passed", spans().map(|(at, span)| passed(at, span).unwrap_or(-1)));
+    let mut groups = vec![-1; trace.outline.spans.len()];
+    for (number, repeats) in (0..).zip(&trace.repeats) {
+        for member in &repeats.members {
+            groups[*member] = number;
+        }
+    }
+    numbers(out, "group", groups.into_iter());
+    if !trace.clocks.is_empty() {
+        numbers(out, "moved", spans().map(|(_, span)| span.moved));
+    }
+    out.push(b'}');
+    list(out, "groups", &trace.repeats, write_repeats);
+    let clocks = trace.clocks.iter();
+    let clocks = clocks.map(|shift| json!({"service": shift.service, "spans": shift.spans, "by": shift.by}));
+    let said = json!({
+        "root": trace.root,
+        "first_failure": trace.first_failure(),
+        "request_end": trace.request_end(),
+        "clocks": Value::from_iter(clocks),
+        "waits": Value::from_iter(trace.waits.iter().map(|wait| wait_json(trace, wait))),
+        "causes": Value::from_iter(trace.causes().iter().map(|cause| cause_json(trace, cause))),
     });
-    list(out, "start", spans, |out, span| json::unsigned(out, span.start - start));
-    list(out, "duration", spans, |out, span| json::unsigned(out, span.duration));
-    list(out, "kind", spans, |out, span| json::unsigned(out, span.kind.into()));
-    list(out, "status", spans, |out, span| {
-        json::unsigned(out, span.status.into())
-    });
-    list(out, "name", spans, |out, span| json::unsigned(out, span.name.into()));
-    list(out, "service", spans, |out, span| {
-        json::unsigned(out, span.service.into())
-    });
-    list(out, "attribute", spans, |out, span| {
-        json::signed(out, span.attribute.map_or(-1, i64::from));
-    });
-    out.extend_from_slice(b"}}");
+    out.extend_from_slice(format!(",\"explained\":{said}").as_bytes());
+}
+
+fn write_repeats(out: &mut Vec<u8>, repeats: &Repeats) {
+    out.extend_from_slice(b"{\"service\":");
+    json::string(out, &repeats.service);
+    out.extend_from_slice(b",\"name\":");
+    json::string(out, &repeats.name);
+    let Repeats {
+        total,
+        shortest,
+        longest,
+        failed,
+        is_in_turn,
+        ..
+    } = repeats;
+    let rest = format!(
+        r#","total":{total},"shortest":{shortest},"longest":{longest},"failed":{failed},"in_turn":{is_in_turn}}}"#
+    );
+    out.extend_from_slice(rest.as_bytes());
+}
+
+fn numbers(out: &mut Vec<u8>, name: &str, numbers: impl Iterator<Item = i64>) {
+    list(out, name, numbers, json::signed);
 }
 
 /// Appends another field, whose value is a list.
-fn list<T>(out: &mut Vec<u8>, name: &str, items: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
+fn list<T>(out: &mut Vec<u8>, name: &str, items: impl IntoIterator<Item = T>, write: impl Fn(&mut Vec<u8>, T)) {
     out.extend_from_slice(b",\"");
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b"\":[");

@@ -22,7 +22,7 @@ use tower::ServiceExt as _;
 
 const TRACE: &str = "07070707070707070707070707070707";
 
-fn span(id: u8, parent: Option<u8>, start: u64, name: &str, service: &str) -> Span {
+pub(super) fn span(id: u8, parent: Option<u8>, start: u64, name: &str, service: &str) -> Span {
     let resource = Resource {
         attributes: vec![Attribute::new("service.name", service)],
         ..Resource::default()
@@ -52,22 +52,26 @@ fn trace() -> Vec<Span> {
 }
 
 async fn ask(path: &str) -> (u16, Value) {
+    ask_of(stored(&trace()).await, path).await
+}
+
+pub(super) async fn stored(spans: &[Span]) -> Arc<dyn SpanSource> {
     let store = MemoryStore::new();
-    let otlp = protobuf(by_origin(&trace()));
+    let otlp = protobuf(by_origin(spans));
     let batch = BatchWrite {
         tenant: TenantId::default(),
         request_id: RequestId::of(TenantId::default(), &otlp),
         otlp: otlp.into(),
     };
     store.write(batch).await.unwrap();
-    ask_of(Arc::new(store), path).await
+    Arc::new(store)
 }
 
-async fn ask_of(source: Arc<dyn SpanSource>, path: &str) -> (u16, Value) {
+pub(super) async fn ask_of(source: Arc<dyn SpanSource>, path: &str) -> (u16, Value) {
     answer(source, Request::get(path).body(Body::empty()).unwrap()).await
 }
 
-async fn answer(source: Arc<dyn SpanSource>, request: Request<Body>) -> (u16, Value) {
+pub(super) async fn answer(source: Arc<dyn SpanSource>, request: Request<Body>) -> (u16, Value) {
     let pool = Arc::new(WorkPool::new("test", 1).unwrap());
     let config = SelectConfig::default();
     let runner = Arc::new(QueryRunner::new(&config, source, pool));
@@ -140,6 +144,9 @@ async fn what_cannot_be_asked_is_said() {
     for (path, says) in [
         ("outline", "trace_id is missing"),
         ("outline?trace_id=xyz", "trace_id: expected 1 to 32 hexadecimal digits"),
+        ("outline?trace_id=1&explain=yes", "explain must be 1 or 0"),
+        ("compare?a=1", "b is missing"),
+        ("usual?duration=1s&before=1", "duration must be a number of nanoseconds"),
         ("spans?trace_id=1", "span_id is missing"),
         ("spans?trace_id=1&trace_id=2&span_id=1", "at most 1"),
         (&format!("outline?{many}"), "at most 100"),
@@ -159,7 +166,7 @@ async fn the_page_learns_what_there_is() {
         (&about["user"], &about["tenants"], &about["links"]),
         (&Value::Null, &json!([]), &json!([]))
     );
-    assert_eq!(about["rights"], json!(["insert", "select", "metrics", "admin"]));
+    assert_eq!(about["rights"], json!(["insert", "select", "metrics", "admin", "erase"]));
     assert_eq!(about["retention_ns"], 60_000_000_000u64);
 }
 

@@ -1,6 +1,7 @@
 // Two traces side by side, or one against what is usual: which step made the difference.
 
 import { change, get, go, link, watch } from '../shared/address.js';
+import { json } from '../shared/api.js';
 import { places } from '../shared/colour.js';
 import { fill, make } from '../shared/dom.js';
 import { counted, duration } from '../shared/format.js';
@@ -9,14 +10,19 @@ import { Part } from '../shared/part.js';
 import { walkRows } from '../shared/rows.js';
 import { onClock } from '../shared/settings.js';
 import { when } from '../shared/time.js';
-import { nameOf, serviceOf } from '../trace/outline.js';
-import { mainRoot } from '../trace/tree.js';
-import { flat, merge } from './merge.js';
-import { USUAL, traces, usualTraces } from './sides.js';
 import { stepTable } from './table.js';
+import { firstValues, valueTable } from './values.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
-/** @typedef {import('./merge.js').Read} Read */
+/** @typedef {import('./types.js').Comparison} Comparison */
+/** @typedef {import('./types.js').Head} Head */
+
+const USUAL = 'usual';
+const VIEWS = [
+  ['', 'Largest difference'],
+  ['tree', 'As a tree'],
+  ['attributes', 'Attributes'],
+];
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, page) {
@@ -40,9 +46,10 @@ export function open(root, page) {
       return fill(part.body, notice('Which traces?', form('', '')));
     }
     void part.show(
-      (signal) => both(a, b, signal),
-      ({ one, others }, body) => {
-        order = draw(body, a, b, one, others);
+      (signal) => json('ui/compare', { a, b }, { signal }),
+      ({ value }, body) => {
+        if (value.missing) fill(body, missing(value.missing, a, b));
+        else order = draw(body, a, b, value);
       },
     );
   };
@@ -54,72 +61,58 @@ export function open(root, page) {
   }, page.signal);
 }
 
-/** @param {string} a @param {string} b @param {AbortSignal} signal */
-async function both(a, b, signal) {
-  const asked = await traces(b === USUAL ? [a] : [a, b], signal);
-  const one = asked.found.find((read) => read.trace.traceId.endsWith(a));
-  if (!one) return { one, others: [], partial: asked.partial };
-  if (b !== USUAL) return { one, others: asked.found.filter((read) => read.trace.traceId.endsWith(b)), partial: asked.partial };
-  const usual = await usualTraces(one, signal);
-  return { one, others: usual.found.filter((read) => read.trace.traceId !== one.trace.traceId), partial: asked.partial || usual.partial };
+/** @param {'a' | 'b' | 'usual'} what @param {string} a @param {string} b */
+function missing(what, a, b) {
+  if (what === USUAL)
+    return notice(
+      'Nothing to compare with',
+      make('p', {}, 'In the hour before this trace there was no other request of its kind.'),
+      form(a, ''),
+    );
+  return notice('This trace is not stored', make('p', { class: 'server' }, what === 'a' ? a : b), what === 'a' ? form('', b) : form(a, ''));
 }
 
 /**
- * @param {HTMLElement} body @param {string} a @param {string} b @param {Read | undefined} one @param {Read[]} others
- * @returns {() => void} Shows the steps in the order that the address names
+ * @param {HTMLElement} body @param {string} a @param {string} b @param {Comparison} found
+ * @returns {() => void} Shows the view that the address names
  */
-function draw(body, a, b, one, others) {
-  if (!one || others.length === 0) {
-    const missing = !one ? a : b;
-    fill(
-      body,
-      missing === USUAL
-        ? notice(
-            'Nothing to compare with',
-            make('p', {}, 'In the hour before this trace there was no other request of its kind.'),
-            form(a, ''),
-          )
-        : notice('This trace is not stored', make('p', { class: 'server' }, missing), form(one ? a : '', one ? '' : b)),
-    );
-    return () => {};
-  }
-  const steps = merge([one], others);
-  const colours = places(flat(steps).map((step) => step.service));
+function draw(body, a, b, found) {
   const usual = b === USUAL;
-  const names = { a: 'This trace', b: usual ? 'Usual' : 'Other trace' };
+  const how = {
+    usual,
+    names: { a: 'This trace', b: usual ? 'Usual' : 'Other trace' },
+    colours: places(found.steps.map((step) => step.service)),
+  };
   const list = make('div', { class: 'scroll' });
-  const [took, other] = [lengthOf(one), median(others.map(lengthOf))];
-  const more = took - other;
+  const more = found.a.duration - found.b.duration;
   const views = make(
     'nav',
-    { class: 'tabs', 'aria-label': 'Order' },
-    [
-      ['', 'Largest difference'],
-      ['tree', 'As a tree'],
-    ].map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)),
+    { class: 'tabs', 'aria-label': 'Views of the comparison' },
+    VIEWS.map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)),
   );
   const show = () => {
     for (const tab of views.children) {
       if (tab.getAttribute('data-view') === get('view')) tab.setAttribute('aria-current', 'true');
       else tab.removeAttribute('aria-current');
     }
-    fill(list, stepTable(steps, { names, colours, tree: get('view') === 'tree' }));
+    fill(list, get('view') === 'attributes' ? valueTable(found, how) : stepTable(found, { ...how, tree: get('view') === 'tree' }));
   };
   fill(
     body,
     make(
       'header',
       { class: 'sides' },
-      side(names.a, one),
-      usual ? usualSide(others, other) : side(names.b, /** @type {Read} */ (others[0])),
+      side(how.names.a, found.a),
+      usual ? usualSide(found) : side(how.names.b, found.b),
       make(
         'p',
         { class: 'compared-sum' },
-        make('b', { class: more > other / 2 ? 'warning' : null }, duration(Math.abs(more))),
+        make('b', { class: more > found.b.duration / 2 ? 'warning' : null }, duration(Math.abs(more))),
         more >= 0 ? ' slower' : ' faster',
         !usual && make('button', { type: 'button', class: 'act', onclick: () => go(link('compare', { a: b, b: a })) }, 'Swap'),
       ),
     ),
+    firstValues(found, how),
     make(
       'div',
       { class: 'line' },
@@ -132,44 +125,36 @@ function draw(body, a, b, one, others) {
   return show;
 }
 
-/** @param {Read} read */
-const lengthOf = ({ trace, tree }) => trace.duration[mainRoot(trace, tree)] ?? 0;
-/** @param {number[]} values */
-const median = (values) => values.sort((a, b) => a - b)[values.length >> 1] ?? 0;
-
-/** @param {string} title @param {Read} read */
-function side(title, read) {
-  const { trace, tree } = read;
-  const root = mainRoot(trace, tree);
+/** @param {string} title @param {Head} trace */
+function side(title, trace) {
   return make(
     'a',
-    { class: 'compared', href: link(`trace/${trace.traceId}`) },
+    { class: 'compared', href: link(`trace/${trace.trace_id}`) },
     make('span', { class: 'second small' }, title),
-    make('span', { class: 'cut' }, serviceOf(trace, root), ' ', make('b', {}, nameOf(trace, root))),
-    make(
-      'span',
-      {},
-      make('b', {}, duration(lengthOf(read))),
-      make('span', { class: 'second' }, `  ·  ${counted(trace.count, 'span')}  ·  ${when(trace.origin)}`),
-    ),
+    make('span', { class: 'cut' }, trace.service, ' ', make('b', {}, trace.name)),
+    numbers(trace, `  ·  ${when(BigInt(trace.start))}`),
   );
 }
 
-/** @param {Read[]} others @param {number} took */
-function usualSide(others, took) {
+/** @param {Comparison} found */
+function usualSide({ b, others }) {
   return make(
     'div',
     { class: 'compared' },
     make('span', { class: 'second small' }, 'Usual'),
-    make('span', { class: 'cut' }, `The middle of ${counted(others.length, 'trace')} from the hour before`),
-    make(
-      'span',
-      {},
-      make('b', {}, duration(took)),
-      make('span', { class: 'second' }, `  ·  ${counted(median(others.map(({ trace }) => trace.count)), 'span')}`),
-    ),
+    make('span', { class: 'cut' }, `The middle of ${counted(others, 'trace')} from the hour before`),
+    numbers(b),
   );
 }
+
+/** @param {Head} trace @param {string} [more] */
+const numbers = (trace, more = '') =>
+  make(
+    'span',
+    {},
+    make('b', {}, duration(trace.duration)),
+    make('span', { class: 'second' }, `  ·  ${counted(trace.spans, 'span')}${more}`),
+  );
 
 /** @param {string} a @param {string} b */
 function form(a, b) {

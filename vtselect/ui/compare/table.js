@@ -4,11 +4,11 @@ import { link } from '../shared/address.js';
 import { icon, make } from '../shared/dom.js';
 import { count, counted, duration } from '../shared/format.js';
 import { numeric, table } from '../shared/table.js';
-import { byDifference, flat } from './merge.js';
 
-/** @typedef {import('./merge.js').Step} Step */
-/** @typedef {import('./merge.js').Side} Side */
-/** @typedef {{ names: { a: string, b: string }, colours: Map<string, number>, tree: boolean }} How */
+/** @typedef {import('./types.js').Step} Step */
+/** @typedef {import('./types.js').Side} Side */
+/** @typedef {import('./types.js').How & { tree: boolean }} How */
+/** @typedef {{ open: boolean, depth: number, has: boolean, toggle: () => void }} Fold `has`: whether there are steps below it */
 
 const MOST = 200;
 /** In the tree, a way is open if something below it makes this part of the largest difference. */
@@ -16,15 +16,19 @@ const OPEN = 0.05;
 /** Less than this part of the largest difference is none. */
 const EQUAL = 0.001;
 
-/** @param {Step[]} steps @param {How} how */
-export function stepTable(steps, how) {
-  const all = flat(steps);
+/** @param {Step[]} steps @param {'time' | 'own'} time */
+const largest = (steps, time) => steps.reduce((most, step) => Math.max(most, Math.abs(step.a[time] - step.b[time])), 1);
+
+/** @param {import('./types.js').Comparison} found @param {How} how */
+export function stepTable({ steps: all, by_difference: order }, how) {
   const time = how.tree ? 'time' : 'own';
-  const most = Math.max(1, ...all.map((step) => Math.abs(step.a[time] - step.b[time])));
+  const most = largest(all, time);
   const body = make('tbody', {});
   if (how.tree) unfold(body, all, most, how);
   else {
-    const differ = byDifference(steps).filter((step) => step.a.calls !== step.b.calls || Math.abs(step.a.own - step.b.own) >= most * EQUAL);
+    const differ = order
+      .flatMap((at) => all[at] ?? [])
+      .filter((step) => step.a.calls !== step.b.calls || Math.abs(step.a.own - step.b.own) >= most * EQUAL);
     body.append(...differ.slice(0, MOST).map((step) => line(step, how, most)));
     const rest = all.length - Math.min(differ.length, MOST);
     if (rest > 0)
@@ -38,37 +42,35 @@ export function stepTable(steps, how) {
 
 /** @param {HTMLElement} body @param {Step[]} all @param {number} most @param {How} how */
 function unfold(body, all, most, how) {
-  /** @type {Set<Step>} */
+  /** Places of steps. @type {Set<number>} */
   const open = new Set();
-  const own = Math.max(1, ...all.map((step) => Math.abs(step.a.own - step.b.own)));
+  const own = largest(all, 'own');
   for (const step of all) {
     const alike = step.a.calls > 0 === step.b.calls > 0 && Math.abs(step.a.own - step.b.own) < own * OPEN;
     if (alike) continue;
-    for (let up = step.parent; up && !open.has(up); up = up.parent) open.add(up);
+    for (let up = step.parent; up !== null && !open.has(up); up = all[up]?.parent ?? null) open.add(up);
   }
   const draw = () => {
-    const rows = all.filter((step) => {
-      for (let up = step.parent; up; up = up.parent) if (!open.has(up)) return false;
-      return true;
+    /** Of the steps that have a row. @type {Map<number, number>} */
+    const depths = new Map();
+    body.replaceChildren();
+    all.forEach((step, at) => {
+      const above = step.parent === null ? -1 : open.has(step.parent) ? depths.get(step.parent) : undefined;
+      if (above === undefined) return;
+      const row = depths.size;
+      depths.set(at, above + 1);
+      const toggle = () => {
+        if (!open.delete(at)) open.add(at);
+        draw();
+        body.children[row]?.querySelector('button')?.focus();
+      };
+      body.append(line(step, how, most, { open: open.has(at), depth: above + 1, has: all[at + 1]?.parent === at, toggle }));
     });
-    body.replaceChildren(
-      ...rows.map((step) =>
-        line(step, how, most, {
-          open: open.has(step),
-          toggle: () => {
-            if (!open.delete(step)) open.add(step);
-            const at = rows.indexOf(step);
-            draw();
-            body.children[at]?.querySelector('button')?.focus();
-          },
-        }),
-      ),
-    );
   };
   draw();
 }
 
-/** @param {Step} step @param {How} how @param {number} most @param {{ open: boolean, toggle: () => void }} [fold] */
+/** @param {Step} step @param {How} how @param {number} most @param {Fold} [fold] */
 function line(step, how, most, fold) {
   const time = how.tree ? 'time' : 'own';
   const more = step.a[time] - step.b[time];
@@ -80,12 +82,13 @@ function line(step, how, most, fold) {
     { class: `s${how.colours.get(step.service) ?? 0}` },
     make(
       'td',
-      { class: 'step-name', style: fold ? { 'padding-left': `${16 + Math.min(step.depth, 16) * 14}px` } : {} },
+      { class: 'step-name', style: fold ? { 'padding-left': `${16 + Math.min(fold.depth, 16) * 14}px` } : {} },
       fold && folder(step, fold),
       make('span', { class: 'mark' }),
       make('span', { class: 'second' }, step.service),
       ' ',
       step.name,
+      step.wait && make('span', { class: 'second' }, ', waiting in a queue'),
       only && [' ', make('span', { class: 'step-only' }, only)],
     ),
     make('td', { class: 'n' }, example(step.a, time)),
@@ -106,9 +109,8 @@ function line(step, how, most, fold) {
   );
 }
 
-/** @param {Step} step @param {{ open: boolean, toggle: () => void }} fold */
-function folder(step, { open, toggle }) {
-  const has = step.children.length > 0;
+/** @param {Step} step @param {Fold} fold */
+function folder(step, { open, has, toggle }) {
   const what = {
     type: 'button',
     class: 'step-fold',

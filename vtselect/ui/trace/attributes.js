@@ -8,7 +8,9 @@ import { is } from '../shared/logsql.js';
 import { button } from '../shared/notice.js';
 import { copy } from '../shared/say.js';
 import { iso } from '../shared/time.js';
+import { laidOut } from './laid_out.js';
 import { lengthOf } from './outline.js';
+import { showWide } from './wide.js';
 
 /** @typedef {import('./types.js').Attribute} Attribute */
 /** @typedef {import('./types.js').Trace} Trace */
@@ -18,7 +20,9 @@ const HOUR = 3_600_000_000_000n;
 const LONG = 48;
 const LINES = 10;
 /** Letters in a line of the panel. */
-const WIDE = 50;
+const WIDE = 44;
+/** More than the lines of the widest panel hold. Screen readers would read all of a value as the name of its button. */
+const MOST_LETTERS = 700;
 
 /** @param {string} title @param {Attribute[]} attributes @param {string} level The start of their names in LogsQL @param {Where} where */
 export function attributeList(title, attributes, level, where) {
@@ -34,11 +38,13 @@ export function attributeList(title, attributes, level, where) {
 /** @param {Attribute} attribute @param {string} level @param {Where} where */
 function entry({ key, value, type }, level, where) {
   const long = value.length > LONG || value.includes('\n');
+  const shown = long ? laidOut(value) : value;
+  const isCut = shown.split('\n', LINES + 1).reduce((lines, line) => lines + Math.max(1, Math.ceil(line.length / WIDE)), 0) > LINES;
   const actions = make('p', { class: 'acts', hidden: true });
   const text = make(
     long ? 'code' : 'span',
-    { class: long ? 'attribute-value long' : 'attribute-value', title: type === 'text' ? null : type },
-    value === '' ? '–' : value,
+    { class: long ? `attribute-value long${isCut ? ' shortened' : ''}` : 'attribute-value', title: type === 'text' ? null : type },
+    value === '' ? '–' : shown.length > MOST_LETTERS ? `${shown.slice(0, MOST_LETTERS)}…` : shown,
   );
   const toggle = () => {
     actions.hidden = !actions.hidden;
@@ -64,18 +70,9 @@ function entry({ key, value, type }, level, where) {
     ' ',
     text,
   );
-  const isCut = value.split('\n').length > LINES || value.length > LINES * WIDE;
-  const more =
-    isCut &&
-    button(
-      'All of it',
-      () => {
-        text.classList.add('whole');
-        if (more) more.remove();
-      },
-      'act small',
-    );
-  return make('div', { class: 'attribute' }, pair, more, actions);
+  const wide = { type: 'button', class: 'act small', 'aria-label': `All of it: ${key}`, onclick: () => showWide(pair, key, shown, value) };
+  const more = isCut && make('button', wide, 'All of it');
+  return make('div', { class: 'attribute', 'data-text': `${key} ${value}` }, pair, more, actions);
 }
 
 /** The name that LogsQL has for an attribute. @param {string} key @param {string} level */

@@ -1,33 +1,42 @@
 // The line *Unusual here*: at most three spans to blame, each a click away.
 
 import { showAnswers } from '../shared/answers.js';
+import { json } from '../shared/api.js';
+import { place } from '../shared/colour.js';
 import { make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
 import { nameOf, serviceOf } from './outline.js';
-import { unusual } from './unusual.js';
-import { usualOf } from './usual.js';
 
 /** @typedef {import('./view.js').View} View */
-/** @typedef {import('./unusual.js').Cause} Cause */
+/** @typedef {import('./types.js').Cause} Cause */
 /** @typedef {import('./types.js').Source} Source */
+/** @typedef {import('../shared/dom.js').Child} Child */
 
 const LATE = 1000;
+/** What is said where there is no cause. Nothing is called fine that was not looked at. */
+const NOTHING = {
+  asking: 'Comparing …',
+  compared: 'Nothing stands out.',
+  few: 'Nothing failed. There were too few calls in the hour before to say what is usual.',
+  partial: 'Nothing stands out in what could be read.',
+  failed: 'Nothing failed. What is usual could not be read.',
+  file: 'Nothing stands out.',
+};
 
 /** @param {View} view @param {Source} source @param {AbortSignal} signal */
 export function causes(view, source, signal) {
   const element = make('section', { class: 'answers', 'aria-label': 'Unusual here' });
   /** Messages of failures by the span's id. @type {Map<string, string>} */
   const messages = new Map();
-  let usual = new Map();
-  let known = source.fromFile;
+  /** @type {keyof typeof NOTHING} */
+  let state = source.fromFile ? 'file' : 'asking';
   let asked = 0;
 
-  const judge = () => {
-    const { model } = view;
-    view.causes = unusual(model.trace, model.tree, { root: model.root, on: model.on, groups: model.repeated.groups, usual });
-    view.tell('causes');
+  /** @param {import('./types.js').Judgement} said */
+  const take = (said) => {
+    view.judge(said);
     const failed = view.causes.find((cause) => cause.failed);
-    const id = failed && model.trace.id[failed.span];
+    const id = failed && view.model.trace.id[failed.span];
     if (!id || messages.has(id)) return;
     source.spans([id], signal).then(
       ([span]) => {
@@ -40,57 +49,73 @@ export function causes(view, source, signal) {
   };
   const draw = () => {
     const found = view.causes.map((cause) => item(view, cause, messages));
-    let nothing = 'Nothing stands out.';
-    if (!known) nothing = 'Comparing …';
-    else if (usual.size === 0 && !source.fromFile) nothing += ' There were too few calls to say what is usual.';
-    showAnswers(
-      element,
-      { title: 'Unusual here', against: source.fromFile ? 'in this file' : 'against the hour before', nothing: [nothing] },
-      found,
-    );
+    const against = source.fromFile
+      ? 'in this file'
+      : state === 'failed' || state === 'few'
+        ? 'in this trace alone'
+        : 'against the hour before';
+    showAnswers(element, { title: 'Unusual here', against, nothing: [NOTHING[state]] }, found);
   };
 
   view.watch(['model'], () => {
     const round = ++asked;
-    if (source.fromFile) return judge();
+    const { trace } = view.model;
+    if (source.fromFile) return take(trace.alone);
     // What is usual decides about the order: without it only where it takes long.
-    const late = setTimeout(() => known || judge(), LATE);
-    usualOf(view.model, signal).then(
-      (found) => {
-        clearTimeout(late);
-        if (round !== asked) return;
-        [usual, known] = [found, true];
-        judge();
-      },
-      () => {
-        clearTimeout(late);
-        known = true;
-        if (!signal.aborted) judge();
-      },
+    const late = setTimeout(() => state === 'asking' && round === asked && take(trace.alone), LATE);
+    /** @param {typeof state} now @param {import('./types.js').Judgement} said */
+    const end = (now, said) => {
+      clearTimeout(late);
+      if (round !== asked || signal.aborted) return;
+      state = now;
+      take(said);
+    };
+    json('ui/unusual', { trace_id: trace.traceId }, { signal }).then(
+      ({ value, partial }) => end(partial ? 'partial' : value.known_operations > 0 ? 'compared' : 'few', value),
+      () => end('failed', trace.alone),
     );
   });
   view.watch(['causes'], draw);
   return element;
 }
 
+/** `usually once`, of a number of calls. @param {number} calls */
+export const usualCalls = (calls) => ['never', 'once', 'twice'][calls] ?? `${count(calls)} times`;
+
+/** @param {View} view @param {Cause} cause @returns {Child[]} */
+function reason(view, { span, reason, usual, group }) {
+  const loud = (/** @type {string} */ text) => make('b', { class: reason === 'repeated as usual' ? null : 'warning' }, text);
+  if (group) {
+    const usually = reason === 'repeated as usual' ? ', as usual' : usual !== null && `, usually ${usualCalls(usual)}`;
+    return [loud(`×${count(group.members.length)}`), `, one after the other, ${duration(group.total)}`, usually];
+  }
+  const usually = usual !== null && `, usually ${duration(usual)}`;
+  if (reason === 'slow') return [loud(duration(view.model.trace.duration[span] ?? 0)), usually];
+  if (reason === 'waited') return ['waited ', loud(duration(view.waits.get(span)?.waited ?? 0)), usually || ' in a queue'];
+  return [];
+}
+
 /** @param {View} view @param {Cause} cause @param {Map<string, string>} messages */
 function item(view, cause, messages) {
   const { trace } = view.model;
-  const { span, group, usual, failed } = cause;
-  /** @type {import('../shared/dom.js').Child[]} */
-  const why = [];
-  if (usual) why.push(make('b', { class: 'warning' }, duration(trace.duration[span] ?? 0)), `, usually ${duration(usual.median)}`);
-  if (group)
-    why.push(make('b', { class: 'warning' }, `×${count(group.members.length)}`), `, one after the other, ${duration(group.total)}`);
-  if (failed) {
+  const { span, group } = cause;
+  const why = reason(view, cause);
+  if (cause.failed) {
     const message = messages.get(trace.id[span] ?? '') || 'failed';
     why.push(why.length ? ' · ' : '', make('span', { class: 'failed' }, make('b', { class: 'exclaim' }, '!'), message));
   }
-  const row = group ? trace.count + view.model.repeated.groups.indexOf(group) : span;
+  // Who waited may be in another trace.
+  const named = group ?? (cause.reason === 'waited' ? view.waits.get(span) : undefined);
+  const { service, name } = named ?? { service: serviceOf(trace, span), name: nameOf(trace, span) };
+  const select = () => (group ? view.selectGroup(trace.count + (trace.group[span] ?? 0)) : view.select(span));
   return make(
     'button',
-    { type: 'button', class: `answer ${view.model.colour(span)}`, onclick: () => (group ? view.selectGroup(row) : view.select(span)) },
-    make('span', { class: 'cut' }, make('span', { class: 'mark' }), serviceOf(trace, span), ' ', make('b', {}, nameOf(trace, span))),
-    make('span', { class: 'cut' }, why),
+    {
+      type: 'button',
+      class: `answer ${group || service === serviceOf(trace, span) ? view.model.colour(span, group) : `s${place(service)}`}`,
+      onclick: select,
+    },
+    make('span', { class: 'cut' }, make('span', { class: 'mark' }), service, ' ', make('b', {}, name)),
+    make('span', { class: cause.failed ? 'cut' : null }, why),
   );
 }

@@ -1,7 +1,7 @@
-// One line that says whether something is missing, and whether waiting helps. Nothing where the trace is whole.
+// Lines that say whether something is missing, whether waiting helps, and what was corrected. Nothing where the trace is whole and right.
 
 import { fill, make } from '../shared/dom.js';
-import { count, counted } from '../shared/format.js';
+import { count, counted, duration } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { fromMs } from '../shared/time.js';
 import { LOST, lengthOf } from './outline.js';
@@ -11,6 +11,8 @@ import { LOST, lengthOf } from './outline.js';
 /** A trace that is younger may still get spans. */
 const YOUNG = 120_000_000_000n;
 const AGAIN = 5000;
+/** Services whose clocks are named. */
+const CLOCKS = 3;
 
 /**
  * @param {View} view
@@ -63,9 +65,37 @@ export function completeness(view, how) {
         ),
       );
     }
-    fill(element, lines);
+    fill(element, lines, trace.clocks.length > 0 && clocks(view));
   };
   how.signal.addEventListener('abort', () => clearTimeout(waiting));
   view.watch(['model'], draw);
   return element;
+}
+
+/** @param {View} view */
+function clocks(view) {
+  const { trace, tree } = view.model;
+  const moves = trace.clocks
+    .slice(0, CLOCKS)
+    .flatMap(({ service, spans, by }, at) => [
+      at > 0 && '; ',
+      `${counted(spans, 'span')} of `,
+      make('bdi', {}, service),
+      ` moved ${spans > 1 ? 'up to ' : ''}${duration(Math.abs(by))} ${by > 0 ? 'later' : 'earlier'}`,
+    ]);
+  const more = trace.clocks.length - CLOCKS;
+  const next = () =>
+    view.next(
+      tree.order.filter((span) => trace.moved[span] !== 0),
+      1,
+    );
+  return make(
+    'p',
+    { class: 'note' },
+    'Clocks differ, and were corrected: ',
+    moves,
+    more > 0 && `; also spans of ${counted(more, 'more service')}`,
+    '. Durations are as they were sent. ',
+    make('button', { type: 'button', class: 'act', 'aria-label': 'Show a span that was moved', onclick: next }, 'Show'),
+  );
 }

@@ -1,14 +1,15 @@
 // All that is known of the selected span, beside the tree.
 
+import { link } from '../shared/address.js';
 import { about } from '../shared/about.js';
 import { fill, icon, make } from '../shared/dom.js';
 import { count, duration, share } from '../shared/format.js';
 import { button } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { attributeList } from './attributes.js';
-import { selfTime } from './critical.js';
+import { usualCalls } from './causes.js';
 import { linkList } from './links.js';
-import { FAILED, KINDS, endOf, nameOf, serviceOf, waits } from './outline.js';
+import { FAILED, KINDS, endOf, nameOf, serviceOf } from './outline.js';
 import { linksOn } from './templates.js';
 import { standing } from './usual.js';
 
@@ -63,8 +64,8 @@ export function details(view, how) {
   /** @param {Trace} trace @param {number} span @param {string} key What `shown` is until another span is selected */
   const read = async (trace, span, key) => {
     const id = trace.id[span] ?? '';
-    const asked = how.source.fromFile ? null : standing(trace, span, how.signal).catch(() => null);
-    const start = trace.origin + BigInt(Math.round(trace.start[span] ?? 0));
+    const asked = how.source.fromFile ? null : standing(trace, span, how.signal).catch(() => undefined);
+    const start = trace.origin + BigInt(Math.round((trace.start[span] ?? 0) - (trace.moved[span] ?? 0)));
     await part.show(
       async (signal) => {
         const found = await how.linked.source(trace.of[span] ?? 0).spans([id], signal);
@@ -78,14 +79,8 @@ export function details(view, how) {
     );
     const found = await asked;
     if (key !== shown) return;
-    if (found) {
-      const among = Math.max(found.faster, 1 - found.faster);
-      stands = [
-        duration(found.median),
-        found.faster >= 0.5 ? 'Slower than' : 'Faster than',
-        `${among === 1 ? 'all' : share(among)} of its kind`,
-      ];
-    } else stands = ['too few calls to say'];
+    if (found) stands = [duration(found.median), found.isSlower ? 'Slower than' : 'Faster than', `${found.than} of its kind`];
+    else stands = [found === null ? 'too few calls to say' : 'could not be read'];
     draw();
   };
   /** @param {boolean} closed */
@@ -98,17 +93,13 @@ export function details(view, how) {
 
 /** @param {View} view @param {number} span @param {string[] | null} stands What is usual, and a title and text for its place among the calls */
 function spanFacts(view, span, stands) {
-  const { trace, tree, critical } = view.model;
+  const { trace } = view.model;
   const took = trace.duration[span] ?? 0;
-  const own = selfTime(trace, tree, span);
+  const own = trace.self[span] ?? 0;
   const failed = trace.status[span] === FAILED;
-  const waited = critical.time[span] ?? 0;
-  const parent = trace.parent[span] ?? -1;
-  const slow = view.causes.some((cause) => cause.span === span && cause.usual);
-  const outside =
-    parent >= 0 &&
-    waits(trace, parent, span) &&
-    ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0) || endOf(trace, span) > endOf(trace, parent));
+  const waited = trace.critical[span] ?? 0;
+  const remark = timeRemark(trace, span);
+  const slow = view.causes.some((cause) => cause.span === span && cause.reason === 'slow');
   return [
     make('p', { class: `cut ${view.model.colour(span)}` }, make('span', { class: 'mark' }), serviceOf(trace, span)),
     make('h1', {}, nameOf(trace, span)),
@@ -116,6 +107,7 @@ function spanFacts(view, span, stands) {
       ['Took', make('b', { class: slow ? 'warning' : null }, duration(took))],
       stands !== null && ['Usually', stands[0]],
       stands !== null && stands[1] !== undefined && [stands[1], stands[2]],
+      ...waitFacts(view, span),
       ['Self time', own >= took ? `${duration(own)}, all of it` : `${duration(own)}, ${share(own / took)}`],
       waited > 0 && ['Critical path', `${duration(waited)} of it`],
       ['Begins', (trace.start[span] ?? 0) > 0 ? `after ${duration(trace.start[span] ?? 0)}` : 'with the trace'],
@@ -128,14 +120,7 @@ function spanFacts(view, span, stands) {
         ],
       ],
     ]),
-    outside &&
-      make(
-        'p',
-        { class: 'warning small' },
-        (trace.start[span] ?? 0) < (trace.start[parent] ?? 0)
-          ? 'It begins before its parent: the clocks of the two differ.'
-          : 'It ends after its parent: that did not wait for it, or the clocks of the two differ.',
-      ),
+    remark && make('p', { class: 'second small' }, remark),
     make(
       'p',
       { class: 'row span-actions' },
@@ -147,6 +132,32 @@ function spanFacts(view, span, stands) {
   ];
 }
 
+/** What is odd about when a span ran. @param {Trace} trace @param {number} span */
+function timeRemark(trace, span) {
+  const [moved, parent] = [trace.moved[span] ?? 0, trace.parent[span] ?? -1];
+  if (moved !== 0) return `Shown ${duration(Math.abs(moved))} ${moved > 0 ? 'later' : 'earlier'} than it says: clocks differ.`;
+  if (parent < 0 || trace.of[parent] !== trace.of[span] || KINDS[trace.kind[span] ?? 0] === 'consumer') return '';
+  if ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0)) return 'It begins before its parent.';
+  return endOf(trace, span) > endOf(trace, parent) ? 'It ends after its parent.' : '';
+}
+
+/** @param {View} view @param {number} span @returns {[string, import('../shared/dom.js').Child][]} */
+function waitFacts(view, span) {
+  const wait = view.waits.get(span);
+  if (!wait) return [];
+  const isCause = view.causes.some((cause) => cause.span === span && cause.reason === 'waited');
+  /** @type {ReturnType<typeof waitFacts>} */
+  const facts = [
+    [wait.sent ? 'Its message waited' : 'Waited in a queue', make('b', { class: isCause ? 'warning' : null }, duration(wait.waited))],
+  ];
+  if (wait.usual !== null) facts.push(['Usual wait', duration(wait.usual)]);
+  if (wait.other) {
+    const href = link(`trace/${wait.other.trace_id}`, { span: wait.other.span_id });
+    facts.push([wait.sent ? 'Taken by' : 'Sent by', make('a', { class: 'act', href }, wait.sent ? wait.service : 'a linked span')]);
+  }
+  return facts;
+}
+
 /** @param {View} view @param {Group} group */
 function groupFacts(view, group) {
   const { trace } = view.model;
@@ -154,18 +165,20 @@ function groupFacts(view, group) {
   /** @param {number} took */
   const go = (took) =>
     button(duration(took), () => view.select(group.members.find((member) => trace.duration[member] === took) ?? first), 'act');
-  const isCause = view.causes.some((cause) => cause.group === group);
+  const cause = view.causes.find((one) => one.group === group);
+  const usual = cause?.usual ?? null;
   return [
-    make('p', { class: `cut ${view.model.colour(first)}` }, make('span', { class: 'mark' }), serviceOf(trace, first)),
-    make('h1', {}, nameOf(trace, first)),
+    make('p', { class: `cut ${view.model.colour(first, group)}` }, make('span', { class: 'mark' }), group.service),
+    make('h1', {}, group.name),
     pairs([
       [
         'Calls',
         [
-          make('b', { class: isCause ? 'warning' : null }, count(group.members.length)),
-          group.inTurn ? ', one after the other' : ', side by side',
+          make('b', { class: cause?.reason === 'repeated' ? 'warning' : null }, count(group.members.length)),
+          group.in_turn ? ', one after the other' : ', side by side',
         ],
       ],
+      usual !== null && ['Usually', usualCalls(usual)],
       ['Together', duration(group.total)],
       ['Longest', go(group.longest)],
       ['Shortest', go(group.shortest)],
@@ -265,7 +278,7 @@ function narrow(lists) {
         for (const list of lists()) {
           let left = 0;
           for (const entry of list?.querySelectorAll('.attribute') ?? []) {
-            const has = (entry.querySelector('.attribute-pair')?.textContent ?? '').toLowerCase().includes(text);
+            const has = (entry.getAttribute('data-text') ?? '').toLowerCase().includes(text);
             entry.toggleAttribute('hidden', !has);
             left += has ? 1 : 0;
           }

@@ -43,9 +43,11 @@ export function events(view, how) {
   void part.show(
     (signal) => (how.source.fromFile ? fromSpans(view, how.source, signal) : ask(trace.traceId, trace.origin, signal)),
     ({ list, cut }, body) => {
-      list.sort((a, b) => a.at - b.at);
       if (list.length === 0) return fill(body, make('p', { class: 'notice' }, 'No span of this trace has events.'));
       const places = new Map(view.model.trace.id.map((id, span) => [id, span]));
+      // Events have the clocks of their spans.
+      for (const event of list) event.at += view.model.trace.moved[places.get(event.span) ?? -1] ?? 0;
+      list.sort((a, b) => a.at - b.at);
       fill(
         body,
         make(

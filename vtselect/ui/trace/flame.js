@@ -6,7 +6,7 @@ import { duration, isolated } from '../shared/format.js';
 import { changed } from '../shared/settings.js';
 import { pixel, ticks } from './bars.js';
 import { lanesOf } from './lanes.js';
-import { FAILED, endOf, nameOf, serviceOf } from './outline.js';
+import { FAILED, endOf, nameOf, serviceOf, timeOf } from './outline.js';
 
 /** @typedef {import('./view.js').View} View */
 
@@ -95,6 +95,11 @@ export class Flame {
     const matches = view.find ? new Set(view.matches) : null;
     // The end of what was drawn last on each line: more spans in the same pixel change nothing.
     const drawn = new Float64Array(this.lanes.lines);
+    pen.fillStyle = this.#colour('var(--second)');
+    for (const wait of view.waits.values()) {
+      const [left = 0, right = 0] = timeOf(trace, wait).map((at) => Math.max(0, Math.min(scale.width, pixel(scale, at))));
+      pen.fillRect(left, HEAD + (this.lanes.lane[wait.span] ?? 0) * LINE + LINE / 2, right - left, 1);
+    }
     for (const span of tree.order) {
       const from = trace.start[span] ?? 0;
       if (from > scale.to || endOf(trace, span) < scale.from) continue;
@@ -126,6 +131,7 @@ export class Flame {
       pen.clip();
       // Of the light theme's colours every other one is too bright for white letters.
       pen.fillStyle = this.#colour(Number(model.colour(span).slice(1)) % 2 ? 'light-dark(var(--text), var(--ground))' : 'var(--ground)');
+      if (!wanted) [pen.globalAlpha, pen.fillStyle] = [1, this.#colour('var(--text)')];
       pen.fillText(`${isolated(nameOf(trace, span))}  ${duration(trace.duration[span] ?? 0)}`, left + 5, top + LINE / 2);
       pen.restore();
     }

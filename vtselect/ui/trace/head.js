@@ -1,5 +1,6 @@
 // The first line: which request this is, how long it took, and where to go from here.
 
+import { eraseButton } from '../erase/offer.js';
 import { copyLink } from '../frame/copy_link.js';
 import { about } from '../shared/about.js';
 import { ask } from '../shared/api.js';
@@ -14,7 +15,7 @@ import { when, zone } from '../shared/time.js';
 import { endOf, nameOf, serviceOf } from './outline.js';
 import { linkedTraces } from './links.js';
 import { linksOn } from './templates.js';
-import { rankText, standing } from './usual.js';
+import { standing } from './usual.js';
 
 /** @typedef {import('./view.js').View} View */
 
@@ -72,7 +73,7 @@ export function head(view, how) {
     if (how.fromFile || asked === key) return;
     asked = key;
     standing(trace, span, how.signal).then(
-      (found) => fill(stands, found && rankText(found.faster)),
+      (found) => fill(stands, found && `${found.isSlower ? 'slower' : 'faster'} than ${found.than}`),
       () => {},
     );
   };
@@ -98,11 +99,11 @@ export function head(view, how) {
 /** @param {View} view */
 function actions(view) {
   const { traceId } = view.model.trace;
-  const compare = button('Compare', () => {}, 'act');
+  const compare = make('button', { type: 'button', class: 'act', 'aria-label': 'Compare with another trace' }, 'another', icon('down'));
+  const usual = make('a', { class: 'button', href: link('compare', { a: traceId, b: 'usual' }) }, 'Compare with usual');
   popup(
     compare,
     (close) => [
-      make('a', { class: 'choice', href: link('compare', { a: traceId, b: 'usual' }), onclick: close }, 'With the usual one'),
       make(
         'form',
         {
@@ -124,10 +125,11 @@ function actions(view) {
         make('button', { class: 'button' }, 'Compare'),
       ),
     ],
-    'Compare',
+    'Compare with another trace',
   );
   const copies = [button('Copy link', () => void copyLink(), 'act'), button('Copy id', () => void copy(traceId, 'the trace id'), 'act')];
-  return make('span', { class: 'row trace-actions' }, compare, json(traceId), copies);
+  const erase = eraseButton(() => ({ trace: traceId }), 'act');
+  return make('span', { class: 'row trace-actions' }, usual, compare, json(traceId), copies, erase);
 }
 
 /** A link cannot name a tenant: then the answer is saved as a file. @param {string} traceId */

@@ -39,6 +39,16 @@ export function joined(trace, other, below) {
     attributes: attributes.texts,
     traces: [...trace.traces, { traceId: other.traceId, origin: other.origin }],
     of: both(new Uint8Array(count), trace.of, other.of, () => number),
+    moved: both(new Float64Array(count), trace.moved, other.moved),
+    self: both(new Float64Array(count), trace.self, other.self),
+    // The critical path is that of the page's own trace.
+    on: both(new Uint8Array(count), trace.on, []),
+    critical: both(new Float64Array(count), trace.critical, []),
+    group: both(new Int32Array(count), trace.group, other.group, (group) => (group < 0 ? group : group + trace.groups.length)),
+    groups: trace.groups.concat(other.groups),
+    requestEnd: 0,
+    clocks: trace.clocks.concat(other.clocks),
+    alone: { causes: trace.alone.causes, waits: trace.alone.waits.concat(other.alone.waits) },
   };
 }
 

@@ -4,7 +4,6 @@ import { change, get, watch } from '../shared/address.js';
 import { fill, make } from '../shared/dom.js';
 import { count, duration } from '../shared/format.js';
 import { table } from '../shared/table.js';
-import { selfTimes } from './critical.js';
 import { FAILED, nameOf, operation, serviceOf } from './outline.js';
 
 /** @typedef {import('./view.js').View} View */
@@ -22,8 +21,7 @@ const MOST = 500;
 
 /** @param {Model} model @returns {Operation[]} */
 export function operationsOf(model) {
-  const { trace, tree, critical } = model;
-  const self = selfTimes(trace, tree);
+  const { trace } = model;
   /** @type {Map<number, Operation>} */
   const found = new Map();
   for (let span = 0; span < trace.count; span++) {
@@ -33,8 +31,8 @@ export function operationsOf(model) {
     if ((trace.duration[span] ?? 0) > (trace.duration[one.span] ?? 0)) one.span = span;
     one.calls += 1;
     one.total += trace.duration[span] ?? 0;
-    one.self += self[span] ?? 0;
-    one.critical += critical.time[span] ?? 0;
+    one.self += trace.self[span] ?? 0;
+    one.critical += trace.critical[span] ?? 0;
     one.failed += trace.status[span] === FAILED ? 1 : 0;
   }
   return [...found.values()];

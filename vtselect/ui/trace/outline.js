@@ -14,7 +14,7 @@ export function readOutline(outline) {
   const { spans } = outline;
   const count = spans.id.length;
   const origin = BigInt(outline.start);
-  const trace = {
+  return {
     traceId: outline.trace_id,
     origin,
     count,
@@ -32,29 +32,39 @@ export function readOutline(outline) {
     attributes: outline.attributes ?? [],
     traces: [{ traceId: outline.trace_id, origin }],
     of: new Uint8Array(count),
+    ...explanation(outline),
   };
-  cutCircles(trace.parent);
-  return trace;
+}
+
+/** What the server says of a trace. @param {Outline} outline */
+function explanation({ spans, groups = [], explained }) {
+  const count = spans.id.length;
+  const [self, critical, on] = [new Float64Array(count), new Float64Array(count), new Uint8Array(count)];
+  for (let span = 0; span < count; span++) {
+    const [took, passed] = [spans.duration[span] ?? 0, spans.passed?.[span] ?? -1];
+    self[span] = took - (spans.covered?.[span] ?? 0);
+    if (passed < 0) continue;
+    on[span] = 1;
+    critical[span] = took - passed;
+  }
+  return {
+    moved: spans.moved ? new Float64Array(spans.moved) : new Float64Array(count),
+    self,
+    on,
+    critical,
+    group: spans.group ? new Int32Array(spans.group) : new Int32Array(count).fill(-1),
+    groups,
+    root: explained?.root ?? 0,
+    firstFailure: explained?.first_failure ?? -1,
+    requestEnd: explained?.request_end ?? 0,
+    clocks: explained?.clocks ?? [],
+    alone: { causes: explained?.causes ?? [], waits: explained?.waits ?? [] },
+  };
 }
 
 /** All traces of an answer; they share their texts. @param {any} answer @returns {Trace[]} */
 export function readOutlines({ traces, names, services, attributes }) {
   return (traces ?? []).map((/** @type {Outline} */ outline) => readOutline({ ...outline, names, services, attributes }));
-}
-
-/** Spans that are each other's ancestors belong to no root: one of each circle becomes one. @param {Int32Array} parent */
-function cutCircles(parent) {
-  const seen = new Int32Array(parent.length);
-  for (let begin = 0; begin < parent.length; begin++) {
-    let at = begin;
-    while (at >= 0 && !seen[at]) {
-      seen[at] = begin + 1;
-      const up = parent[at] ?? LOST;
-      if (up >= parent.length) parent[at] = LOST;
-      else if (up >= 0 && seen[up] === begin + 1) parent[at] = LOST;
-      at = parent[at] ?? LOST;
-    }
-  }
 }
 
 /** Service and name as one number. @param {Trace} trace @param {number} span */
@@ -68,9 +78,11 @@ export const attributeOf = (trace, span) => trace.attributes[trace.attribute[spa
 /** @param {Trace} trace @param {number} span */
 export const endOf = (trace, span) => (trace.start[span] ?? 0) + (trace.duration[span] ?? 0);
 
-/** A producer does not wait for its consumers, nor a span for another trace. @param {Trace} trace @param {number} parent @param {number} child */
-export const waits = (trace, parent, child) =>
-  trace.of[parent] === trace.of[child] && !(trace.kind[parent] === 4 && trace.kind[child] === 5);
+/** Where a wait in a queue lies. @param {Trace} trace @param {import('./types.js').Wait} wait @returns {[from: number, to: number]} */
+export function timeOf(trace, { span, sent, waited }) {
+  const from = sent ? endOf(trace, span) : (trace.start[span] ?? 0) - waited;
+  return [from, from + waited];
+}
 
 /** When the last span ends. @param {Trace} trace */
 export function lengthOf(trace) {

@@ -2,7 +2,7 @@
 
 import { make, svg } from '../shared/dom.js';
 import { duration } from '../shared/format.js';
-import { FAILED, endOf } from './outline.js';
+import { FAILED, endOf, timeOf } from './outline.js';
 
 /** @typedef {import('./view.js').View} View */
 
@@ -16,6 +16,7 @@ export class Overview {
   constructor(view, signal) {
     this.view = view;
     this.picture = svg('svg', { 'aria-hidden': 'true' });
+    this.waits = svg('path', { class: 'span-wait' });
     this.shades = [make('i', { class: 'shade' }), make('i', { class: 'shade' })];
     this.drawn = make('i', { class: 'zoom-drawn', hidden: true });
     this.area = make(
@@ -30,6 +31,7 @@ export class Overview {
     sized.observe(this.area);
     signal.addEventListener('abort', () => sized.disconnect());
     view.watch(['model'], () => this.#later());
+    view.watch(['causes'], () => this.#drawWaits());
     view.watch(['zoom', 'model'], () => this.#shade());
   }
 
@@ -74,6 +76,20 @@ export class Overview {
       ...classes.map((colour, at) => svg('path', { class: `span-bar ${colour}`, d: paths[at] })),
       svg('path', { class: 'span-bad', d: marks }),
     );
+    this.picture.prepend(this.waits);
+    this.#drawWaits();
+  }
+
+  #drawWaits() {
+    const { model, waits } = this.view;
+    const width = waits.size > 0 ? this.area.clientWidth : 0;
+    const at = (/** @type {number} */ time) => Math.round((Math.max(0, Math.min(time, model.length)) / model.length) * width);
+    const lines = [...waits.values()].map((wait) => {
+      const [from, to] = timeOf(model.trace, wait);
+      const top = Math.min(model.tree.depth[wait.span] ?? 0, MOST_LINES - 1) * STEP + 2;
+      return `M${at(from)} ${top}H${at(to)}v1H${at(from)}z`;
+    });
+    this.waits.setAttribute('d', lines.join(''));
   }
 
   #shade() {

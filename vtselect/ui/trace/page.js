@@ -171,7 +171,7 @@ function show(body, trace, partial, source, signal) {
       if (find.text()) find.set('');
       else if (view.only) view.show('');
       else if (view.subtree >= 0) view.alone(-1);
-      else if (view.zoomed) view.zoom(0, view.model.length);
+      else if (!view.atHome) view.zoom(0, view.model.home);
       else side.shut(true);
     },
     signal,

@@ -3,7 +3,7 @@
 import { make, svg } from '../shared/dom.js';
 import { count, counted, duration } from '../shared/format.js';
 import { Cover, boxes, failureMark, pixel, strips } from './bars.js';
-import { FAILED, attributeOf, endOf, nameOf, serviceOf } from './outline.js';
+import { FAILED, attributeOf, endOf, nameOf, serviceOf, timeOf } from './outline.js';
 import { marked } from './marked.js';
 import { spoken } from './spoken.js';
 
@@ -29,6 +29,7 @@ export class Row {
     this.more = make('span', { class: 'span-more cut' });
     this.took = make('span', { class: 'span-took', role: 'gridcell' });
     this.bar = svg('path', { class: 'span-bar' });
+    this.wait = svg('path', { class: 'span-wait' });
     this.path = svg('path', { class: 'critical' });
     this.mark = svg('path', { class: 'span-bad' });
     this.element = make(
@@ -46,7 +47,11 @@ export class Row {
         this.more,
       ),
       this.took,
-      make('span', { class: 'span-lane', role: 'gridcell' }, svg('svg', { 'aria-hidden': 'true' }, this.bar, this.path, this.mark)),
+      make(
+        'span',
+        { class: 'span-lane', role: 'gridcell' },
+        svg('svg', { 'aria-hidden': 'true' }, this.wait, this.bar, this.path, this.mark),
+      ),
     );
     this.row = -1;
   }
@@ -61,7 +66,7 @@ export class Row {
     const element = this.element;
     element.id = `row-${this.row}`;
     element.style.top = `${at * HEIGHT}px`;
-    element.className = `span-row ${model.colour(span)}`;
+    element.className = `span-row ${model.colour(span, group)}`;
     this.deep.style.width = `${depth * step}px`;
     this.deep.style.setProperty('--step', `${step}px`);
     const opens = view.canOpen(this.row);
@@ -89,34 +94,44 @@ export class Row {
   #texts(view, span, group, open) {
     const { trace, tree } = view.model;
     const failed = group ? group.failed > 0 : trace.status[span] === FAILED;
-    const cause = view.causes.find((one) => (one.group ? one.group === group : !group && one.span === span));
+    const causes = view.causes.filter((one) => (one.group ? one.group === group : !group && one.span === span));
+    const because = (/** @type {import('./types.js').Cause['reason']} */ reason) => causes.find((one) => one.reason === reason);
+    const { service, name } = group ?? { service: serviceOf(trace, span), name: nameOf(trace, span) };
     const below = open ? 0 : group ? group.below : (tree.below[span] ?? 0);
     const failedBelow = open ? 0 : group ? group.failedBelow : (tree.failedBelow[span] ?? 0);
     const wanted = view.keep && !group && view.only !== 'critical' ? (view.only === 'failed' ? failed : view.matches.includes(span)) : true;
     this.element.classList.toggle('above', !wanted);
-    marked(this.service, serviceOf(trace, span), view.find);
-    marked(this.name, nameOf(trace, span), view.find);
+    marked(this.service, service, view.find);
+    marked(this.name, name, view.find);
     this.times.textContent = group ? `×${count(group.members.length)}` : '';
-    this.times.classList.toggle('warning', Boolean(cause?.group));
+    this.times.classList.toggle('warning', Boolean(because('repeated')));
     const hidden =
       below > 0 ? (failedBelow > 0 ? `${count(failedBelow)} failed of ${counted(below, 'span')} below` : counted(below, 'more span')) : '';
-    const text = group ? [groupText(group), hidden].filter(Boolean).join(', ') : hidden || attributeOf(trace, span);
+    const wait = group ? undefined : view.waits.get(span);
+    const parts = group
+      ? failedBelow > 0
+        ? [hidden, groupText(group)]
+        : [groupText(group), hidden]
+      : [hidden || attributeOf(trace, span)];
+    if (wait) parts.splice(because('waited') && !failed ? 0 : 1, 0, waitText(wait));
+    const text = parts.filter(Boolean).join(', ');
     const bad = failed || failedBelow > 0;
     this.more.classList.toggle('failed', bad);
+    this.more.classList.toggle('warning', !bad && Boolean(because('waited')));
     marked(this.more, failed && !text ? 'failed' : text, view.find);
     if (failed) this.more.prepend(make('b', { class: 'exclaim', 'aria-hidden': 'true' }, '!'));
     const took = group ? group.total : (trace.duration[span] ?? 0);
     this.took.textContent = duration(took);
-    const slow = Boolean(cause?.usual || cause?.group);
-    this.took.classList.toggle('warning', slow);
+    const slow = because('slow');
+    this.took.classList.toggle('warning', Boolean(slow ?? because('repeated')));
     this.element.setAttribute(
       'aria-label',
       [
-        serviceOf(trace, span),
-        nameOf(trace, span),
+        service,
+        name,
         group && `${group.members.length} calls`,
         spoken(took),
-        cause?.usual && `usually ${spoken(cause.usual.median)}`,
+        slow && `usually ${spoken(slow.usual ?? 0)}`,
         failed && 'failed',
         text,
         view.model.on[span] && 'on the critical path',
@@ -143,6 +158,16 @@ export class Row {
           )
         : boxes(scale, [[start, end]], 5, 8),
     );
+    const waited = new Cover(scale);
+    for (const one of view.waits.size > 0 ? (group?.members ?? [span]) : []) {
+      const wait = view.waits.get(one);
+      if (wait) waited.add(...timeOf(trace, wait));
+    }
+    this.wait.setAttribute('d', waited.path(9, 1));
+    this.wait.classList.toggle(
+      'warning',
+      view.causes.some((cause) => cause.reason === 'waited' && cause.span === span),
+    );
     // What is folded away shows its part of the path here.
     const critical = new Cover(scale);
     const add = critical.add.bind(critical);
@@ -159,5 +184,11 @@ export class Row {
 /** @param {Group} group */
 function groupText(group) {
   const failed = group.failed > 0 ? `${count(group.failed)} failed, ` : '';
-  return `${failed}${duration(group.shortest)} to ${duration(group.longest)} each`;
+  const times = new Set([group.shortest, group.longest].map(duration));
+  return `${failed}${[...times].join(' to ')} each`;
+}
+
+/** @param {import('./types.js').Wait} wait */
+function waitText({ sent, waited, usual }) {
+  return `${sent ? 'its message ' : ''}waited ${duration(waited)}${usual === null ? '' : `, usually ${duration(usual)}`}`;
 }

@@ -1,6 +1,5 @@
 // Which rows the timeline has: spans and groups of repeated calls, as far as what is above them is open.
 
-import { FAILED } from './outline.js';
 import { childrenOf, wayUp } from './tree.js';
 
 /** @typedef {import('./types.js').Trace} Trace */
@@ -15,13 +14,15 @@ import { childrenOf, wayUp } from './tree.js';
 /**
  * @typedef {object} Shown What a person chose to see
  * @property {Uint8Array} open By row: whether the rows below it are shown
+ * @property {Map<number, number>} pinned By group: the one call that has a row although its group is shut
  * @property {Uint8Array | null} keep By span: whether it is shown at all
  * @property {Uint8Array} hidden By code of a service; the children of hidden spans move up
  * @property {number} root Only this span and what is below it; -1 for all
  */
 
-const ALL_OPEN = 500;
-const WAYS = 200;
+/** Of a trace with at most so many spans all is open at first; of others, about so many rows. */
+const ALL_OPEN = 60;
+const SCREENFUL = 28;
 
 /** @param {Trace} trace @param {Tree} tree @param {{ groups: Group[], of: Int32Array }} repeated @param {Shown} shown @returns {Rows} */
 export function rowsOf(trace, tree, repeated, shown) {
@@ -45,7 +46,8 @@ export function rowsOf(trace, tree, repeated, shown) {
     id[count++] = row;
     const level = depth[row] ?? 0;
     if (level > deepest) deepest = level;
-    if (shown.open[row]) push(row < trace.count ? below.spans(childrenOf(tree, row)) : below.calls(row - trace.count), level + 1);
+    if (row >= trace.count) push(below.calls(row - trace.count, shown.open[row] === 1), level + 1);
+    else if (shown.open[row]) push(below.spans(childrenOf(tree, row)), level + 1);
   }
   return { id: id.subarray(0, count), depth, place, siblings, count, deepest };
 }
@@ -64,10 +66,12 @@ class Below {
     this.grouped = new Uint8Array(repeated.groups.length);
   }
 
-  /** @param {number} group */
-  calls(group) {
-    const { keep } = this.shown;
-    return (this.repeated.groups[group]?.members ?? []).filter((member) => !keep || keep[member]);
+  /** @param {number} group @param {boolean} open */
+  calls(group, open) {
+    const { keep, hidden, pinned } = this.shown;
+    const one = pinned.get(group);
+    const calls = open ? (this.repeated.groups[group]?.members ?? []) : one === undefined ? [] : [one];
+    return calls.filter((member) => (!keep || keep[member]) && !hidden[this.trace.service[member] ?? 0]);
   }
 
   /** @param {Int32Array} spans */
@@ -105,29 +109,59 @@ class Below {
 }
 
 /**
- * What is open at first: all of a small trace but its groups. Of a large one the ways to failures and to the selected
- * span, the critical path, and two levels.
- * @param {Trace} trace @param {Tree} tree @param {{ groups: Group[], of: Int32Array }} repeated @param {Uint8Array} critical
+ * What is open at first: all of a small trace but its groups. Of a large one the way to the failure that began it, and then as much as
+ * fills a screen: what has failures below it, the critical path, and what took longest.
+ * @param {Trace} trace @param {Tree} tree @returns {Pick<Shown, 'open' | 'pinned'>}
  */
-export function openAtFirst(trace, tree, repeated, critical) {
-  const open = new Uint8Array(trace.count + repeated.groups.length);
-  if (trace.count <= ALL_OPEN) return open.fill(1, 0, trace.count);
-  let ways = 0;
-  for (let span = 0; span < trace.count; span++) {
-    if ((tree.depth[span] ?? 0) < 2 || critical[span]) open[span] = 1;
-    if (trace.status[span] !== FAILED || ways >= WAYS) continue;
-    ways += 1;
-    for (const up of wayUp(trace, span).slice(1)) open[up] = 1;
+export function openAtFirst(trace, tree) {
+  const shown = { open: new Uint8Array(trace.count + trace.groups.length), pinned: new Map() };
+  const { open, pinned } = shown;
+  if (trace.count <= ALL_OPEN) return { open: open.fill(1, 0, trace.count), pinned };
+  open[trace.root] = 1;
+  if (trace.firstFailure >= 0) reveal(trace, shown, trace.firstFailure);
+  /** The rows that some siblings have. @param {Int32Array} spans */
+  const rows = (spans) => {
+    const groups = new Set(spans.map((span) => trace.group[span] ?? -1));
+    const single = spans.filter((span) => trace.group[span] === -1 || pinned.get(trace.group[span] ?? -1) === span);
+    return { single, count: single.length + groups.size - Number(groups.has(-1)) };
+  };
+  let room = SCREENFUL;
+  /** Spans that have a row and are shut. @type {number[]} */
+  const shut = [];
+  /** Counts the rows of siblings, and those below them as far as they are open. @param {Int32Array} siblings */
+  const show = (siblings) => {
+    const lists = [siblings];
+    for (let list = lists.pop(); list && room > 0; list = lists.pop()) {
+      const { single, count } = rows(list);
+      room -= count;
+      for (const span of single) {
+        if (open[span]) lists.push(childrenOf(tree, span));
+        else if (tree.below[span]) shut.push(span);
+      }
+    }
+  };
+  const weight = (/** @type {number} */ span) => (tree.failedBelow[span] ? 2 : 0) + (trace.on[span] ?? 0);
+  show(tree.roots);
+  while (room > 0 && shut.length > 0) {
+    shut.sort((a, b) => weight(a) - weight(b) || (trace.duration[a] ?? 0) - (trace.duration[b] ?? 0));
+    const span = shut.pop() ?? 0;
+    if (rows(childrenOf(tree, span)).count > room) continue;
+    open[span] = 1;
+    show(childrenOf(tree, span));
   }
-  return open;
+  return shown;
 }
 
-/** Opens all that is above a span, so that it has a row. @param {Trace} trace @param {{ of: Int32Array }} repeated @param {Uint8Array} open @param {number} span */
-export function reveal(trace, repeated, open, span) {
+/**
+ * Opens all that is above a span, so that it has a row. Groups stay shut, and show only the call on that way: a hundred equal rows
+ * would hide the tree.
+ * @param {Trace} trace @param {Pick<Shown, 'open' | 'pinned'>} shown @param {number} span
+ */
+export function reveal(trace, { open, pinned }, span) {
   for (const up of wayUp(trace, span)) {
     if (up !== span) open[up] = 1;
-    const group = repeated.of[up] ?? -1;
-    if (group >= 0) open[trace.count + group] = 1;
+    const group = trace.group[up] ?? -1;
+    if (group >= 0) pinned.set(group, up);
   }
 }
 

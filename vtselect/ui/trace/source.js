@@ -6,6 +6,7 @@ import { readOtlp } from './otlp.js';
 import { readOutline, readOutlines } from './outline.js';
 
 /** @typedef {import('./types.js').Source} Source */
+/** @typedef {import('./types.js').Outline} Outline */
 
 /** What a row shows of its span: the first of these that it has. */
 const TELLING = [
@@ -34,7 +35,7 @@ export function serverSource(traceId, attribute = '') {
     async outline(signal) {
       const { value, partial } = await json(
         'ui/outline',
-        { trace_id: traceId, column: this.attribute ? [this.attribute] : TELLING },
+        { trace_id: traceId, explain: 1, column: this.attribute ? [this.attribute] : TELLING },
         { signal },
       );
       return { trace: readOutlines(value)[0] ?? null, partial: partial || value.partial === true };
@@ -55,13 +56,33 @@ export function fileSource() {
   return {
     fromFile: true,
     attribute: '',
-    async outline() {
+    async outline(signal) {
       const { jaegerOutline } = await import('./jaeger.js');
-      return { trace: spans.size > 0 ? readOutline(jaegerOutline(held.trace)) : null, partial: false };
+      return { trace: spans.size > 0 ? readOutline(await explained(jaegerOutline(held.trace), signal)) : null, partial: false };
     },
     async spans(ids) {
       const { jaegerSpan } = await import('./jaeger.js');
       return ids.flatMap((id) => (spans.has(id) ? [jaegerSpan(held.trace, spans.get(id))] : []));
     },
   };
+}
+
+/** Whatever a file has for a time, as a number that the server reads. @param {number} nanos */
+const whole = (nanos) => Math.max(-(2 ** 60), Math.min(Math.round(nanos) || 0, 2 ** 60));
+
+/**
+ * Has the server explain the outline of a file. It gets neither ids nor attributes, and names each span by its place in what it got.
+ * @param {Outline} own @param {AbortSignal} signal @returns {Promise<Outline>}
+ */
+async function explained(own, signal) {
+  const { id, attribute, start, duration, ...columns } = own.spans;
+  const times = { origin: own.start, start: start.map(whole), duration: duration.map(whole) };
+  const body = JSON.stringify({ ...columns, ...times, names: own.names, services: own.services });
+  /** @type {Required<Outline>} */
+  const said = (await json('ui/explain', {}, { body, signal })).value.traces[0];
+  const place = (/** @type {string} */ given) => parseInt(given, 16);
+  for (const { span } of [...said.explained.causes, ...said.explained.waits]) span.id = id[place(span.id)] ?? '';
+  const places = said.spans.id.map(place);
+  const spans = { ...said.spans, id: places.map((at) => id[at] ?? ''), attribute: places.map((at) => attribute?.[at] ?? -1) };
+  return { ...own, ...said, trace_id: own.trace_id, spans };
 }

@@ -8,6 +8,8 @@ import { readDuration, writeDuration } from '../shared/format.js';
 
 /** Browsers refuse an address that changes at every key. */
 const REST = 150;
+/** As zoom: also the long waits after the request. */
+const WHOLE = 'all';
 const ONLY = /** @type {const} */ (['matches', 'failed', 'critical']);
 
 /** Brings the view to what the address says. @param {View} view @param {Finder} finder */
@@ -21,7 +23,10 @@ export function fromAddress(view, finder) {
   const [from = NaN, to = NaN] = get('zoom').split('..').map(readDuration);
   if (from < to) {
     if (from !== Math.round(view.from) || to !== Math.round(view.to)) view.zoom(from, to);
-  } else if (view.zoomed) view.zoom(0, view.model.length);
+  } else {
+    const end = get('zoom') === WHOLE ? view.model.length : view.model.home;
+    if (view.from > 0 || view.to !== end) view.zoom(0, end);
+  }
   const span = place('span');
   const wanted = span >= 0 ? span : view.model.root;
   // Both ends of a call may have the same id.
@@ -47,7 +52,7 @@ export function toAddress(view, finder, signal) {
       uiFind: null,
       only: view.only,
       root: id(view.subtree),
-      zoom: view.zoomed ? `${writeDuration(view.from)}..${writeDuration(view.to)}` : null,
+      zoom: view.atHome ? null : view.zoomed ? `${writeDuration(view.from)}..${writeDuration(view.to)}` : WHOLE,
       hide: listed(trace.services.filter((_, code) => view.hidden[code])),
     };
     // Who changes the address to what it is, asks for everything again.

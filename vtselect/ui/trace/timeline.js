@@ -96,11 +96,13 @@ export class Timeline {
   /** Draws all rows in sight anew. */
   #redraw() {
     const { view, element } = this;
-    const width = this.axis.clientWidth;
+    const [width, height] = [this.axis.clientWidth, element.clientHeight - 1];
     if (width === 0) return;
     this.#scale = { from: view.from, to: view.to, width };
     this.body.style.height = `${Math.min(view.rows.count * HEIGHT, HIGHEST)}px`;
     element.setAttribute('aria-rowcount', String(view.rows.count + 1));
+    // Higher lines would have it scroll.
+    this.ticks.style.setProperty('--seen', `${height}px`);
     this.#drawTicks();
     this.#draw(true);
   }

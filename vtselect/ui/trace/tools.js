@@ -49,6 +49,7 @@ export function onlyButtons(view) {
     fill(
       back,
       view.zoomed && show('Whole trace', () => view.zoom(0, view.model.length)),
+      !view.atHome && view.model.home < view.model.length && show('The request', () => view.zoom(0, view.model.home)),
       view.subtree >= 0 && show('Whole tree', () => view.alone(-1)),
       view.model.trace.services.flatMap((service, code) => (view.hidden[code] ? [show(`Show ${service}`, () => view.hide(code))] : [])),
     );

@@ -77,14 +77,3 @@ export function wayUp(trace, span) {
   for (let at = span; at >= 0; at = trace.parent[at] ?? -1) way.push(at);
   return way;
 }
-
-/** The root that a person means by "the trace": the longest of the page's own. @param {Trace} trace @param {Tree} tree */
-export function mainRoot(trace, tree) {
-  let best = tree.roots[0] ?? 0;
-  for (const root of tree.roots) {
-    if (trace.of[root] !== 0) continue;
-    const whole = Number(trace.parent[root] === -1) - Number(trace.parent[best] === -1);
-    if (whole > 0 || (whole === 0 && (trace.duration[root] ?? 0) > (trace.duration[best] ?? 0))) best = root;
-  }
-  return best;
-}

@@ -27,6 +27,62 @@ export interface Trace {
   /** The traces that were laid into the timeline; `of` says which of them a span is from. The first is the page's own. */
   traces: { traceId: string; origin: bigint }[];
   of: Uint8Array;
+  /** How much later a span is shown than its sender said, whose clock is wrong. */
+  moved: Float64Array;
+  /** Its duration without the time that its children cover. */
+  self: Float64Array;
+  /** Whether its time, or that of one below it, is on the critical path; and how much of its own. */
+  on: Uint8Array;
+  critical: Float64Array;
+  /** Its place in `groups`, or -1. */
+  group: Int32Array;
+  groups: Repeats[];
+  /** The span that a person means by "the trace". */
+  root: number;
+  /** The failure that began it, or -1. */
+  firstFailure: number;
+  /** When the request was done, if long waits in queues follow; else 0. */
+  requestEnd: number;
+  clocks: { service: string; spans: number; by: number }[];
+  /** What the trace says without others to compare it with. */
+  alone: Judgement;
+}
+
+/** A span as the server names it: its place changes while a trace arrives. */
+export interface Named {
+  id: string;
+  kind: number;
+}
+
+/** What the server says of a trace. */
+export interface Judgement {
+  causes: (Omit<Cause, 'span' | 'group'> & { span: Named })[];
+  waits: (Omit<Wait, 'span'> & { span: Named })[];
+}
+
+/** One span, with what speaks against it. */
+export interface Cause {
+  span: number;
+  reason: 'slow' | 'repeated' | 'repeated as usual' | 'waited' | 'failed';
+  /** Nanoseconds or, of repeated calls, their number. */
+  usual: number | null;
+  /** Whether it is also the failure that began it. */
+  failed: boolean;
+  group?: Group | undefined;
+}
+
+/** How long a message waited in a queue. */
+export interface Wait {
+  /** The consumer or, with `sent`, the producer of one in another trace. */
+  span: number;
+  sent: boolean;
+  waited: number;
+  usual: number | null;
+  /** Of the consumer. */
+  service: string;
+  name: string;
+  /** The other end, where a link leads to it. */
+  other: { trace_id: string; span_id: string } | null;
 }
 
 /** The form in which the server sends a trace. */
@@ -43,7 +99,15 @@ export interface Outline {
     name: number[];
     service: number[];
     attribute?: number[];
+    /** By its children. */
+    covered?: number[];
+    /** Of its duration, what is not its own on the critical path; -1 for spans that are not on it. */
+    passed?: number[];
+    group?: number[];
+    moved?: number[];
   };
+  groups?: Repeats[];
+  explained?: Judgement & { root: number; first_failure: number | null; request_end: number | null; clocks: Trace['clocks'] };
   names: string[];
   services: string[];
   attributes?: string[];
@@ -63,37 +127,26 @@ export interface Tree {
   failedBelow: Int32Array;
 }
 
-/** The parts of the trace's time that its end had to wait for. */
-export interface Critical {
-  /** Time of each span on the path, without that of its children. */
-  time: Float64Array;
-  /** Parts, from the last to the first. */
-  span: number[];
-  from: number[];
-  to: number[];
-}
-
-/** Five or more calls of one operation under one parent. */
-export interface Group {
-  parent: number;
-  members: number[];
+/** Five or more calls under one parent that are equal, or differ only in numbers: then `<N>` stands for these. */
+export interface Repeats {
+  service: string;
+  name: string;
   total: number;
   shortest: number;
   longest: number;
   failed: number;
+  /** Whether each call waited for the one before. */
+  in_turn: boolean;
+}
+
+/** The same with its place in the tree. */
+export interface Group extends Repeats {
+  parent: number;
+  members: number[];
   /** Spans below the calls, and failed ones among them. */
   below: number;
   failedBelow: number;
-  start: number;
   end: number;
-  /** Whether each call waited for the one before. */
-  inTurn: boolean;
-}
-
-/** What is usual for an operation, in nanoseconds. */
-export interface Usual {
-  calls: number;
-  median: number;
 }
 
 /** A value as text, with the type that it had. */

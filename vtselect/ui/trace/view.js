@@ -1,13 +1,14 @@
 // What a person sees of a trace now: selection, rows, matches, zoom. Views draw it and tell it what was clicked; none knows another.
 
-import { FAILED } from './outline.js';
+import { FAILED, endOf } from './outline.js';
 import { changeLevel, openAtFirst, reveal, rowsOf, withAncestors } from './rows.js';
 import { nextOf } from './find.js';
 import { childrenOf } from './tree.js';
 
 /** @typedef {import('./model.js').Model} Model */
 /** @typedef {import('./rows.js').Rows} Rows */
-/** @typedef {import('./unusual.js').Cause} Cause */
+/** @typedef {import('./types.js').Cause} Cause */
+/** @typedef {import('./types.js').Judgement} Judgement */
 /** @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes'} Aspect What may change */
 /** @typedef {'' | 'matches' | 'failed' | 'critical'} Only */
 
@@ -18,11 +19,15 @@ export class View {
   #changed = new Set();
   /** @type {Rows | null} */
   #rows = null;
+  /** @type {Judgement} */
+  #said = { causes: [], waits: [] };
 
   /** @param {Model} model */
   constructor(model) {
     this.model = model;
-    this.open = this.#atFirst();
+    const { open, pinned } = openAtFirst(model.trace, model.tree);
+    this.open = open;
+    this.pinned = pinned;
     /** What is open while only some spans are shown. @type {Uint8Array | null} */
     this.openOnly = null;
     /** @type {Uint8Array | null} */
@@ -37,9 +42,24 @@ export class View {
     this.only = '';
     this.subtree = -1;
     this.from = 0;
-    this.to = model.length;
+    this.to = model.home;
     /** @type {Cause[]} */
     this.causes = [];
+    /** By span. @type {Map<number, import('./types.js').Wait>} */
+    this.waits = new Map();
+    this.judge(this.#said);
+  }
+
+  /** Takes what the server says of the trace. @param {Judgement} said */
+  judge(said) {
+    const { model } = this;
+    this.#said = said;
+    this.waits = new Map(model.placed([...model.trace.alone.waits, ...said.waits]).map((wait) => [wait.span, wait]));
+    this.causes = model.placed(said.causes).map((cause) => {
+      const isGroup = cause.reason.startsWith('repeated');
+      return { ...cause, group: isGroup ? model.repeated.groups[model.trace.group[cause.span] ?? -1] : undefined };
+    });
+    this.tell('causes');
   }
 
   /** @param {Aspect[]} aspects @param {() => void} act Called once after changes of any of them */
@@ -63,7 +83,8 @@ export class View {
 
   get rows() {
     const { trace, tree, repeated } = this.model;
-    return (this.#rows ??= rowsOf(trace, tree, repeated, { open: this.openNow, keep: this.keep, hidden: this.hidden, root: this.subtree }));
+    const { openNow: open, pinned, keep, hidden } = this;
+    return (this.#rows ??= rowsOf(trace, tree, repeated, { open, pinned, keep, hidden, root: this.subtree }));
   }
 
   get openNow() {
@@ -72,6 +93,11 @@ export class View {
 
   get zoomed() {
     return this.from > 0 || this.to < this.model.length;
+  }
+
+  /** Whether the time is that which is shown at first: all, or the request without the long waits after it. */
+  get atHome() {
+    return this.from === 0 && this.to === this.model.home;
   }
 
   /** In the order of the tree. */
@@ -102,9 +128,10 @@ export class View {
       if (this.keep && !this.keep[span]) this.show('');
       if (this.subtree >= 0 && !this.#isBelow(span, this.subtree)) this.subtree = -1;
       this.hidden[this.model.trace.service[span] ?? 0] = 0;
-      reveal(this.model.trace, this.model.repeated, this.openNow, span);
+      reveal(this.model.trace, { open: this.openNow, pinned: this.pinned }, span);
       this.tell('rows');
     }
+    if (this.atHome && endOf(this.model.trace, span) > this.to) this.zoom(0, this.model.length);
     this.tell('selected');
   }
 
@@ -129,6 +156,7 @@ export class View {
   fold(row, open = !this.openNow[row]) {
     if (!this.canOpen(row) || Boolean(this.openNow[row]) === open) return;
     this.openNow[row] = open ? 1 : 0;
+    this.pinned.delete(row - this.model.trace.count);
     this.tell('rows');
   }
 
@@ -202,10 +230,13 @@ export class View {
     const same = new Map(model.trace.id.map((_, span) => [key(model.trace, span), span]));
     const now = (/** @type {number} */ span) => same.get(key(before.trace, span)) ?? -1;
     const [open, selected, subtree, hidden] = [this.open, now(this.selected), now(this.subtree), this.hidden];
-    const whole = !this.zoomed;
+    const [atHome, whole, pinned] = [this.atHome, !this.zoomed, this.pinned];
     const isGroup = this.group(this.row) !== undefined;
     this.model = model;
-    this.open = this.#atFirst();
+    ({ open: this.open, pinned: this.pinned } = openAtFirst(model.trace, model.tree));
+    for (const span of [...pinned.values()].map(now)) {
+      if ((model.repeated.of[span] ?? -1) >= 0) this.pinned.set(model.repeated.of[span] ?? -1, span);
+    }
     for (let span = 0; span < before.trace.count; span++) {
       const place = now(span);
       if (place < 0) continue;
@@ -222,15 +253,11 @@ export class View {
     const group = isGroup ? (model.repeated.of[this.selected] ?? -1) : -1;
     this.row = group < 0 ? this.selected : model.trace.count + group;
     this.subtree = subtree;
-    if (whole) this.to = model.length;
+    if (atHome || whole) this.to = atHome ? model.home : model.length;
+    this.judge(this.#said);
     this.matches = this.matches.map(now).filter((span) => span >= 0);
     this.tell('model', 'rows', 'zoom');
     this.show(this.only);
-  }
-
-  #atFirst() {
-    const { trace, tree, repeated, on } = this.model;
-    return openAtFirst(trace, tree, repeated, on);
   }
 
   /** @param {number} row */

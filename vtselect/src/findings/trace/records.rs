@@ -1,12 +1,12 @@
-//! The spans of a trace in their order, and who is whose parent.
+//! The spans of a trace as storage has them: their order, and who is whose parent.
 
 use common::ids::SpanId;
 use common::span::SpanKind;
 use std::collections::HashMap;
 
-/// What the timeline shows of a span. Texts are places in lists that several traces share.
+/// What an outline needs of a span. Texts are places in lists that several traces share.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TimelineSpan {
+pub(super) struct Record {
     /// Nanoseconds since 1970
     pub(super) start: u64,
     pub(super) id: SpanId,
@@ -26,15 +26,15 @@ pub(super) const ROOT: i64 = -1;
 pub(super) const MISSING: i64 = -2;
 
 /// Orders spans by their start. Of records of one span, which a cluster may have under two epochs, the one that ended last stays.
-pub(super) fn order(spans: &mut Vec<TimelineSpan>) {
-    let identity = |span: &TimelineSpan| (span.start, span.id, span.kind, span.name);
+pub(super) fn order(spans: &mut Vec<Record>) {
+    let identity = |span: &Record| (span.start, span.id, span.kind, span.name);
     spans.sort_unstable_by(|a, b| (identity(a), b.duration, a).cmp(&(identity(b), a.duration, b)));
     spans.dedup_by_key(|span| identity(span));
 }
 
 /// For each span the place of its parent, or [`ROOT`] or [`MISSING`]. Nobody who follows them goes round in circles: of spans
 /// that are each other's parents, the first counts as a root.
-pub(super) fn parents(spans: &[TimelineSpan]) -> Vec<i64> {
+pub(super) fn parents(spans: &[Record]) -> Vec<i64> {
     let mut places = HashMap::with_capacity(spans.len());
     for (place, span) in (0i64..).zip(spans) {
         places.entry(span.id).or_insert(place);
@@ -44,7 +44,7 @@ pub(super) fn parents(spans: &[TimelineSpan]) -> Vec<i64> {
         true => HashMap::new(),
         false => shared_ids(spans),
     };
-    let parent_of = |(place, span): (i64, &TimelineSpan)| match (shared.get(&span.id), span.parent) {
+    let parent_of = |(place, span): (i64, &Record)| match (shared.get(&span.id), span.parent) {
         (Some(ends), _) if ends.server == place => ends.client,
         (_, None) => ROOT,
         (_, Some(parent)) => match shared.get(&parent) {
@@ -67,7 +67,7 @@ struct Ends {
 }
 
 /// Zipkin's clients give the server's span the id of the client's. The server's is a child of that then, and has the children.
-fn shared_ids(spans: &[TimelineSpan]) -> HashMap<SpanId, Ends> {
+fn shared_ids(spans: &[Record]) -> HashMap<SpanId, Ends> {
     let of_kind = |kind: SpanKind| {
         let spans = (0i64..).zip(spans);
         spans.filter(move |(_, span)| i32::from(span.kind) == kind.0)
@@ -85,7 +85,7 @@ fn shared_ids(spans: &[TimelineSpan]) -> HashMap<SpanId, Ends> {
     shared
 }
 
-fn open_circles(parents: &mut [i64]) {
+pub(super) fn open_circles(parents: &mut [i64]) {
     // On which way up each span was met first, counted from 1.
     let mut met = vec![0usize; parents.len()];
     for way in 1..=parents.len() {
@@ -119,8 +119,8 @@ fn first_of_circle(parents: &[i64], start: usize) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn span(start: u64, id: u8, parent: Option<u8>) -> TimelineSpan {
-        TimelineSpan {
+    fn span(start: u64, id: u8, parent: Option<u8>) -> Record {
+        Record {
             start,
             id: SpanId([id; 8]),
             kind: 0,
@@ -134,7 +134,7 @@ mod tests {
     }
 
     fn parents_of(spans: &[(u64, u8, Option<u8>)]) -> Vec<i64> {
-        let mut spans: Vec<TimelineSpan> = spans
+        let mut spans: Vec<Record> = spans
             .iter()
             .map(|(start, id, parent)| span(*start, *id, *parent))
             .collect();
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_server_with_the_id_of_its_client_is_below_it_and_has_the_children() {
-        let of_kind = |kind: u8, span: TimelineSpan| TimelineSpan { kind, ..span };
+        let of_kind = |kind: u8, span: Record| Record { kind, ..span };
         let spans = [
             span(1, 1, None),
             of_kind(3, span(2, 2, Some(1))),
