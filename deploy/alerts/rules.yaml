@@ -175,6 +175,13 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} has damaged data within the last day"
           runbook: docs/runbooks.md#vtdiskdamagesdata
+      - alert: VtErasureStuck
+        expr: vt_erasures_pending > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not carried out an order to erase for an hour"
+          runbook: docs/runbooks.md#vterasurestuck
       - alert: VtRetentionBlocked
         expr: vt_retention_blocked == 1
         for: 10m

@@ -191,6 +191,19 @@ tests:
           - exp_labels: {severity: critical, job: vt, instance: s2}
             exp_annotations: {summary: "s2 has damaged data that it could not replace", runbook: docs/runbooks.md#vtdatadamaged}
 
+  - name: an erasure that ends, and one that does not
+    interval: 1m
+    input_series:
+      - {series: 'vt_erasures_pending{job="vt",instance="s1"}', values: '0x10 1x20 0x50'}
+      - {series: 'vt_erasures_pending{job="vt",instance="s2"}', values: '0x10 1x71'}
+    alert_rule_test:
+      - {eval_time: 60m, alertname: VtErasureStuck}
+      - eval_time: 75m
+        alertname: VtErasureStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations: {summary: "s2 has not carried out an order to erase for an hour", runbook: docs/runbooks.md#vterasurestuck}
+
   - name: a disk that had the only copy of some spans, until that is accepted
     interval: 1m
     input_series:

@@ -26,7 +26,7 @@ const OF_STORAGE: &str = "rocksdb openraft";
 const ROOMS: &[(&str, &str)] = &[
     (
         "common/src",
-        "ids text reload calendar < contract otlp query span time value wire < cluster|memory|schedule < \
+        "ids text reload calendar < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
          config telemetry tls < tenancy < access < http rpc < process|running",
     ),
     (
@@ -56,12 +56,12 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < log < memory < control < inner < damage|trace_index < repeats < write < upkeep < recovery < hints < engine",
+        "setup < policy < disk < log < memory < control < inner < damage|trace_index < repeats < write < upkeep < recovery < hints < erasure < engine",
     ),
     // What front APIs share stands below them.
     (
         "vtselect/src",
-        "go http < query < jaeger|logsql|prometheus|tempo|ui|zipkin < router < node",
+        "go http < query < findings < jaeger|logsql|prometheus|tempo|ui|zipkin < erase < router < node",
     ),
     (
         "vtselect/src/logsql",

@@ -2,6 +2,7 @@
 
 use super::connection::Caller;
 use hyper::Method;
+use std::fmt::Write as _;
 use std::time::Duration;
 
 /// For what nodes answer from memory, or agree on.
@@ -34,6 +35,7 @@ fn advice(status: u16, text: &str) -> &'static str {
         400 if text.contains("HTTPS") => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
         401 if text.contains("operator's token") => "",
         401 => " (give credentials: --bearerTokenFile, or --username and --passwordFile)",
+        403 if !text.contains("administer") => "",
         403 => " (the user needs the right \"admin\")",
         404 if text.contains("/cluster/") => " (only a storage node of a cluster knows this: a vtsingle has none)",
         _ => "",
@@ -115,6 +117,17 @@ pub(crate) async fn of(
             Err(AskError::Refused { addr, status, text })
         }
     }
+}
+
+/// As the value of a parameter in a URL.
+pub(crate) fn escaped(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut out, byte| {
+        let _ = match byte.is_ascii_alphanumeric() {
+            true => write!(out, "{}", char::from(byte)),
+            false => write!(out, "%{byte:02X}"),
+        };
+        out
+    })
 }
 
 /// What a node says has gone wrong: its answer, or the text in it.

@@ -1,6 +1,7 @@
 //! The commands as they are typed, each with the text of its `--help`. What they come to is a matter of `order`.
 
 use super::connection::ConnectionConfig;
+use super::erase::EraseArguments;
 use super::mask::MaskAction;
 use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -158,6 +159,16 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: SnapshotAction,
     },
+    /// Erase traces, spans or an attribute from all nodes, for good
+    ///
+    /// --addr names a vtselect or a vtsingle. Without --yes, only counts. Then give that count:
+    ///
+    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }' --addr vtselect:10471
+    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }' --addr vtselect:10471 --count 12 --yes
+    ///
+    /// What is erased is dropped when it is sent again. Snapshots and backups are not changed.
+    #[command(verbatim_doc_comment)]
+    Erase(Box<EraseArguments>),
     /// Try a file of rules for --mask.config before it is switched on
     Mask {
         #[command(subcommand)]
@@ -347,6 +358,16 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn flags_of_one_command_stand_anywhere_too() {
+        let read = |line| format!("{:?}", typed(line).unwrap());
+        let usual = read("erase attribute key --logsql -x --count 3 --tenant 1:0 --yes");
+        assert_eq!(
+            read("--tenant=1:0 --count 3 erase --yes -logsql -x attribute key"),
+            usual
+        );
+    }
+
+    #[test]
     fn a_mistake_is_named_and_the_exit_status_is_2() {
         for (line, named) in [
             ("stats", "status"),
@@ -366,6 +387,9 @@ pub(crate) mod tests {
             ("settings replication_factor=x", "whole number"),
             ("get metrics", "/metrics"),
             ("post /a /b", "'/b'"),
+            ("erase traces", "--traceql"),
+            ("erase traces --trace a --logsql b", "--logsql"),
+            ("status --count 1", "--count"),
             ("queries 7", "'7'"),
             ("queries end x", "<ID>"),
             ("snapshot", "create"),

@@ -37,14 +37,14 @@ pub(crate) fn with_two_dashes(command: &Command, arguments: impl Iterator<Item =
         .collect()
 }
 
-/// The line with the program's name first, then the flags of `command`, then the words.
+/// The line with the program's name first, then the flags of `command`, then the words, then the flags that single commands have.
 ///
 /// clap's own global flags are judged for each subcommand apart: `--username` before a word would miss `--passwordFile` behind it, and
 /// a second `--addr` would replace the first.
 pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsString> {
     let mut line = line.into_iter();
     let mut flags: Vec<OsString> = line.next().into_iter().collect();
-    let (mut words, mut help) = (Vec::new(), None);
+    let (mut words, mut own, mut help) = (Vec::new(), Vec::new(), None);
     while let Some(argument) = line.next() {
         if argument == "--" {
             words.extend(line.by_ref());
@@ -52,6 +52,13 @@ pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsStri
             help = Some(argument);
         } else if !looks_like_flag(&argument) {
             words.push(argument);
+        } else if let Some(flag) = of_a_command(command, &argument) {
+            let has_value = argument.as_encoded_bytes().contains(&b'=');
+            own.push(argument);
+            own.extend(
+                line.by_ref()
+                    .take(usize::from(flag.get_action().takes_values() && !has_value)),
+            );
         } else if !takes_value(command, &argument) {
             flags.push(argument);
         } else if let Some(value) = line.next() {
@@ -69,6 +76,7 @@ pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsStri
     flags
         .into_iter()
         .chain(words)
+        .chain(own)
         .chain(help)
         .chain(mark)
         .chain(marked)
@@ -77,6 +85,16 @@ pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsStri
 
 fn looks_like_flag(argument: &OsStr) -> bool {
     argument.len() > 1 && argument.as_encoded_bytes().starts_with(b"-")
+}
+
+/// The flag that the argument names, if it is one of a command below `command`.
+fn of_a_command<'c>(command: &'c Command, argument: &OsStr) -> Option<&'c Arg> {
+    let flag = argument.to_str()?.strip_prefix("--")?;
+    let name = flag.split_once('=').map_or(flag, |(name, _)| name);
+    command.get_subcommands().find_map(|below| {
+        let own = below.get_arguments().find(|flag| flag.get_long() == Some(name));
+        own.or_else(|| of_a_command(below, argument))
+    })
 }
 
 /// Whether the next argument is the value of this one.
@@ -104,7 +122,8 @@ fn one_dash(command: &Command, argument: &OsStr) -> bool {
             .filter_map(Arg::get_long)
             .any(|long| long == name)
     };
-    name.is_some_and(|name| known(name) || ["help", "version"].contains(&name))
+    let is_own = |name| of_a_command(command, OsStr::new(&format!("--{name}"))).is_some();
+    name.is_some_and(|name| known(name) || is_own(name) || ["help", "version"].contains(&name))
 }
 
 #[cfg(test)]

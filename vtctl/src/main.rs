@@ -6,6 +6,7 @@ mod answer;
 mod ask;
 mod commands;
 mod connection;
+mod erase;
 mod flags;
 mod mask;
 mod order;
@@ -36,6 +37,8 @@ enum Failed {
     Snapshots(#[from] SnapshotError),
     #[error(transparent)]
     Mask(#[from] mask::TrialError),
+    #[error(transparent)]
+    Erase(#[from] erase::EraseError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotSure(String),
     /// Said after what was done is shown
@@ -78,6 +81,16 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
         Request::Get(path) => {
             let text = ask::ask(caller, addrs, &path).await?;
             return Ok(writeln!(out, "{}", text.trim_end())?);
+        }
+        Request::Erase(asked) => {
+            let erasing = erase::Erasing {
+                caller,
+                addrs,
+                yes: arguments.yes,
+                json: arguments.json,
+                out,
+            };
+            return Ok(erasing.run(&asked).await?);
         }
         Request::Mask(MaskAction::Try { rules, choices }) => {
             serde_json::to_string(&mask::try_on_spans(caller, addrs, &rules, &choices).await?)?

@@ -1,6 +1,6 @@
 //! `vtctl mask`: shows what a file of rules would do, to stored spans or to a text. The rules run here; no node learns of them.
 
-use super::ask::{self, AskError};
+use super::ask::{self, AskError, escaped};
 use super::connection::Caller;
 use clap::Subcommand;
 use common::config::Period;
@@ -13,7 +13,6 @@ use common::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -313,15 +312,4 @@ fn example(change: &Change, as_found: bool) -> String {
 /// Without what a terminal takes for a command, or for the end of a row.
 fn printable(text: impl Iterator<Item = char>) -> String {
     text.map(|it| if it.is_control() { ' ' } else { it }).collect()
-}
-
-/// As the value of a parameter in a URL.
-fn escaped(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut out, byte| {
-        let _ = match byte.is_ascii_alphanumeric() {
-            true => write!(out, "{}", char::from(byte)),
-            false => write!(out, "%{byte:02X}"),
-        };
-        out
-    })
 }

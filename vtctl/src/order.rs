@@ -1,6 +1,7 @@
 //! What a command comes to: a question, or an order with what it will do. Pure.
 
 use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, TransferAction};
+use super::erase::EraseArguments;
 use super::mask::MaskAction;
 use super::snapshots::SnapshotOrder;
 use clap_complete::Shell;
@@ -24,6 +25,8 @@ pub(crate) enum Request {
     },
     /// Reads spans at most
     Mask(MaskAction),
+    /// To a vtselect or a vtsingle, in several steps
+    Erase(Box<EraseArguments>),
     /// Asks no node
     Completions(Shell),
 }
@@ -82,6 +85,7 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
             Some(QueryAction::End { id }) => at_once("/internal/queries/end", json!({ "id": id }).to_string()),
         },
         Command::Snapshot { action } => snapshot(action, unnamed),
+        Command::Erase(asked) => Request::Erase(asked.clone()),
         Command::Mask { action } => Request::Mask(action.clone()),
         Command::Get { path } => Request::Get(path.clone()),
         Command::Post { path } => Request::Post(path.clone()),

@@ -55,6 +55,11 @@ pub struct SelectConfig {
     #[arg(long = "search.logSlowQueryDuration", default_value = "5s", value_parser = Period::parse_seconds)]
     pub search_log_slow_query_duration: Period,
 
+    /// Maximum number of traces and spans that all orders to erase may name together while they are in force. Each takes about 200
+    /// bytes of memory on every storage node. An order beyond it is refused with status 422
+    #[arg(long = "erase.maxEntries", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
+    pub erase_max_entries: u32,
+
     /// Address at which the Jaeger API is served as Jaeger serves it, /api/... over HTTP and its services over gRPC, such as
     /// :16686. Default: none. It is always served below /select/jaeger
     #[arg(long = "jaeger.listenAddr", default_value = "", value_name = "ADDR")]
@@ -120,6 +125,7 @@ impl Default for SelectConfig {
             search_max_memory: ByteSize::default(),
             search_allow_partial_response: AllowPartial::Traces,
             search_log_slow_query_duration: Period::from_secs(5),
+            erase_max_entries: 1_000_000,
             jaeger_listen_addr: ListenAddr::default(),
             jaeger_max_clock_skew_adjust: Period::default(),
             http_disable_cors: false,

@@ -3,6 +3,8 @@
 //! is a cluster, is put together in [`node`].
 
 mod config;
+mod erase;
+pub mod findings;
 mod go;
 pub mod http;
 pub mod jaeger;
@@ -16,5 +18,6 @@ mod ui;
 mod zipkin;
 
 pub use config::SelectConfig;
+pub use erase::Erasers;
 pub use router::{QueryApis, REQUIRED_RIGHTS, http_router, query_apis};
 pub use ui::{HOME, Program, Storage, UiConfig};

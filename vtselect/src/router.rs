@@ -1,6 +1,7 @@
 //! What the query side serves: HTTP routes with their layers, and gRPC services.
 
 use crate::SelectConfig;
+use crate::erase::{self, EraseApi, Erasers};
 use crate::http::count_bodies;
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
@@ -32,6 +33,7 @@ pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
     ("/select", Need::Right(Right::Select)),
     ("/jaeger", Need::Right(Right::Select)),
     ("/select/ui/status", Need::Right(Right::Admin)),
+    (erase::BASE, Need::Right(Right::Erase)),
     ("/ui", Need::Nothing),
     ("/select/vmui", Need::Nothing),
     ("/select/ui/session", Need::Nothing),
@@ -87,6 +89,16 @@ impl QueryApis {
     /// When the file that says what is written cannot be read, or something in it or in the flags is wrong.
     pub fn write_metrics(&self, cluster: Option<Arc<dyn ClusterView>>) -> io::Result<()> {
         prometheus::write::start(&self.config.remote_write, &self.prometheus, cluster)
+    }
+
+    /// The same with the calls that erase.
+    pub fn with_erasure(self, erasers: Erasers) -> Self {
+        let calls = EraseApi::new(&self.config, self.runner.clone(), erasers).router();
+        let calls = answering(Router::new().nest(erase::BASE, calls), &self.runner);
+        Self {
+            http: self.http.merge(calls),
+            ..self
+        }
     }
 
     /// The same with the web interface. To be called within a runtime.

@@ -53,6 +53,7 @@ enum RightForm {
     Select,
     Metrics,
     Admin,
+    Erase,
 }
 
 impl From<RightForm> for Right {
@@ -62,6 +63,7 @@ impl From<RightForm> for Right {
             RightForm::Select => Self::Select,
             RightForm::Metrics => Self::Metrics,
             RightForm::Admin => Self::Admin,
+            RightForm::Erase => Self::Erase,
         }
     }
 }
@@ -114,10 +116,11 @@ fn user(form: UserForm) -> Result<User, String> {
         return Err(of("password_hash or token_sha256 must be given"));
     }
     if form.rights.is_empty() {
-        return Err(of("rights must name some of insert, select, metrics, admin"));
+        return Err(of("rights must name some of insert, select, metrics, admin, erase"));
     }
     let rights = form.rights.into_iter().map(Right::from).collect::<Rights>();
-    if form.tenants.is_empty() && (rights.has(Right::Insert) || rights.has(Right::Select)) {
+    let of_tenants = [Right::Insert, Right::Select, Right::Erase];
+    if form.tenants.is_empty() && of_tenants.into_iter().any(|right| rights.has(right)) {
         return Err(of("tenants must be given, such as [\"0:0\"], or [\"*\"] for all"));
     }
     let tenants: Result<Vec<TenantPattern>, _> = form.tenants.iter().map(|text| text.parse()).collect();

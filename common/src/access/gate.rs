@@ -115,7 +115,7 @@ impl Gate {
             return Err(Refusal::Forbidden(format!("the user has no right to {}", verb(right))));
         }
         let named = match right {
-            Right::Insert | Right::Select => {
+            Right::Insert | Right::Select | Right::Erase => {
                 self.tenants(headers, user.map(|user| &**user), need == Need::SelectTogether)?
             }
             Right::Metrics | Right::Admin => Vec::new(),
@@ -168,6 +168,7 @@ fn verb(right: Right) -> &'static str {
         Right::Select => "select",
         Right::Metrics => "read metrics",
         Right::Admin => "administer",
+        Right::Erase => "erase",
     }
 }
 

@@ -144,7 +144,7 @@ fn name_of(host: &str) -> String {
 
 fn shows_something(need: Need) -> bool {
     match need {
-        Need::Right(Right::Select | Right::Metrics | Right::Admin)
+        Need::Right(Right::Select | Right::Metrics | Right::Admin | Right::Erase)
         | Need::SelectTogether
         | Need::Upkeep
         | Need::OrderToAll => true,

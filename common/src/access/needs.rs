@@ -13,6 +13,8 @@ pub enum Right {
     Metrics,
     /// All that is about the program and its cluster
     Admin,
+    /// Erase spans. No other right includes it
+    Erase,
 }
 
 /// What a request needs.
@@ -36,7 +38,10 @@ pub enum Need {
 impl Need {
     /// Whether it is for operators.
     pub(super) fn is_for_operators(self) -> bool {
-        matches!(self, Self::Right(Right::Admin) | Self::Upkeep | Self::OrderToAll)
+        matches!(
+            self,
+            Self::Right(Right::Admin | Right::Erase) | Self::Upkeep | Self::OrderToAll
+        )
     }
 
     /// Whether a request with this method changes or deletes something that is for operators.

@@ -71,6 +71,7 @@ fn bit(right: Right) -> u8 {
         Right::Select => 2,
         Right::Metrics => 4,
         Right::Admin => 8,
+        Right::Erase => 16,
     }
 }
 

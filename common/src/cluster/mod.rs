@@ -22,7 +22,8 @@ mod testing;
 
 pub use apply::apply;
 pub use calls::digest::SlotDigest;
-pub use calls::figures::StoreFigures;
+pub use calls::eraser::{Eraser, ErasureProgress, ErasureReport, ErasureStep};
+pub use calls::figures::{BinFigures, StoreFigures};
 pub use calls::peer::{HintCount, PeerNode, Pull, PullPart, Pulled, Pulls};
 pub use calls::{
     ClusterView, Extent, ExtentRange, NodeAnswers, NodePart, NodeQuery, Notice, ReplicaWrite, RequestPart, StorageNode,
@@ -39,8 +40,10 @@ pub use plan::reads::{ReadPlan, plan_reads, plan_whole_reads};
 pub use plan::refetch::plan_refetch;
 pub use plan::repair::plan_repair;
 pub use slots::SlotSet;
+pub use state::bin::{Bin, BinTime, Lot, Stay};
 pub use state::command::Command;
 pub use state::duty::Duty;
+pub use state::erasure::{Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureStage, Erasures};
 pub use state::event::{Applied, Event};
 pub use state::flagged::Flagged;
 pub use state::level::Level;

@@ -16,6 +16,7 @@ struct Limits {
     end: Notify,
     memory: Memory,
     partial_allowed: AtomicBool,
+    for_erasure: AtomicBool,
     partial: AtomicBool,
     estimated: AtomicBool,
     usage: Usage,
@@ -32,6 +33,7 @@ impl Limits {
             end: Notify::new(),
             memory,
             partial_allowed: AtomicBool::new(false),
+            for_erasure: AtomicBool::new(false),
             partial: AtomicBool::new(false),
             estimated: AtomicBool::new(false),
             usage: Usage::default(),
@@ -187,6 +189,15 @@ impl QueryContext {
 
     pub fn is_partial_allowed(&self) -> bool {
         self.whole().partial_allowed.load(Ordering::Relaxed)
+    }
+
+    /// The query looks for what is to be erased. So it sees days in the bin, too, and its filter is shown to nobody.
+    pub fn set_for_erasure(&self) {
+        self.whole().for_erasure.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_for_erasure(&self) -> bool {
+        self.whole().for_erasure.load(Ordering::Relaxed)
     }
 
     /// Notes that the answer leaves something out. To be called before the part that follows is handed over.

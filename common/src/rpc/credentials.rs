@@ -141,6 +141,23 @@ impl Credentials {
         }
     }
 
+    /// Checks that the caller has proved to be a node of the cluster: by its secret, by a certificate, or by the members' key. For
+    /// what deletes, which is not open to all even where everything else is.
+    ///
+    /// # Errors
+    /// UNAUTHENTICATED with the way out.
+    pub(super) fn admit_known(&self, headers: &HeaderMap) -> Result<(), Status> {
+        let secret = self.secrets.as_ref().map(|secrets| secrets.load().compare(headers));
+        let has_key = self.members_key.load().as_ref().is_some_and(|agreed| agreed.demanded);
+        let is_member = has_key && self.admit_member(headers).is_ok();
+        match matches!(secret, Some(Shown::Known)) || self.demands_certificates || is_member {
+            true => Ok(()),
+            false => Err(Status::unauthenticated(
+                "storage nodes erase only for select nodes that prove who they are: give all nodes --cluster.secretFile",
+            )),
+        }
+    }
+
     /// What encrypts calls; `None` for calls without TLS.
     pub(super) fn tls(&self) -> Option<&ClientTls> {
         self.tls.as_ref()

@@ -31,6 +31,7 @@ pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) 
         timeout_micros: u64::try_from(context.remaining().as_micros()).unwrap_or(u64::MAX),
         memory_limit: context.memory_limit() as u64,
         last_resort: query.last_resort,
+        for_erasure: context.is_for_erasure(),
     })
 }
 
@@ -54,6 +55,9 @@ pub fn query_of(
     let plan = decode_plan(&request.plan, schema).map_err(|error| QueryError::Invalid(format!("plan: {error}")))?;
     let asked = usize::try_from(request.memory_limit).unwrap_or(usize::MAX);
     let context = QueryContext::sharing(Duration::from_micros(request.timeout_micros), asked, memory.clone());
+    if request.for_erasure {
+        context.set_for_erasure();
+    }
     let query = NodeQuery {
         plan,
         version: request.version,

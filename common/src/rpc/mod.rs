@@ -8,6 +8,7 @@ pub mod answer_frames;
 mod channel;
 mod config;
 mod credentials;
+pub mod erase_frames;
 mod guard;
 pub mod messages;
 mod node;

@@ -5,16 +5,16 @@ use super::channel::{WhileIdle, connect_lazily};
 use super::credentials::{Credentials, PROTOCOL, Speaking, check_answer};
 use super::proto::storage_client::StorageClient;
 use super::proto::{
-    AnswerFrame, ConfirmNoHintsRequest, HelloRequest, HelloResponse, HintsForRequest, MarkRequest, PullFrame,
-    SnapshotRequest, StateFrame,
+    AnswerFrame, ConfirmNoHintsRequest, EraseFrame, HelloRequest, HelloResponse, HintsForRequest, MarkRequest,
+    PullFrame, SnapshotRequest, StateFrame,
 };
 use super::pull_frames::{self, PullAssembly};
 use super::refusal::is_refused;
 use super::state::{duty_of, duty_to};
 use super::{MAX_MESSAGE, MAX_STATE, messages, proto, status, write_frames};
 use crate::cluster::{
-    ClusterId, ClusterState, Duty, HintCount, Incarnation, NodeAnswers, NodeId, NodePart, NodeQuery, Notice, PeerNode,
-    Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
+    BinFigures, ClusterId, ClusterState, Duty, Eraser, HintCount, Incarnation, NodeAnswers, NodeId, NodePart,
+    NodeQuery, Notice, PeerNode, Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
 };
 use crate::contract::{QueryContext, QueryError, WriteError};
 use crate::otlp::SharedResources;
@@ -145,8 +145,20 @@ impl RemoteNode {
             days: store.days,
             damaged: store.damaged,
             is_read_only: store.read_only,
+            bin: store.bin.map(|bin| BinFigures {
+                first_day: bin.first_day,
+                last_day: bin.last_day,
+                spans: bin.spans,
+                bytes: bin.bytes,
+                until: bin.until,
+            }),
         });
         Ok((greeting(hello)?, store))
+    }
+
+    /// Makes a call of [`super::erase_frames`].
+    pub(super) async fn erase(&self, frames: Vec<EraseFrame>) -> Result<Streaming<EraseFrame>, Status> {
+        opened(self.client.clone().erase(stream::iter(frames)).await?)
     }
 
     /// The newest schema that the node knows, too.
@@ -257,6 +269,10 @@ impl StorageNode for RemoteNode {
         })?;
         let assembly = Assembly::new(context.clone(), self.resources.clone(), schema);
         Ok(answers(frames, assembly, context).boxed())
+    }
+
+    fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+        Some(Arc::new(self.clone()))
     }
 
     async fn has_ended(&self) -> bool {

@@ -32,6 +32,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         members,
         placement,
         oldest_day,
+        bin: _,
         sealed,
         placed_at,
         transfers: _,
@@ -44,6 +45,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         reunited: _,
         // Everybody may ask for the state where there is no secret.
         members_key: _,
+        erasures: _,
     } = state;
     let Settings {
         replication_factor,
@@ -129,6 +131,7 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
             slots: state.placement.into_iter().map(history_of).collect(),
         },
         oldest_day: state.oldest_day,
+        bin: Default::default(),
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
         transfers: Default::default(),
@@ -140,6 +143,7 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
         begun: Epoch(0),
         reunited: Default::default(),
         members_key: None,
+        erasures: Default::default(),
     })
 }
 

@@ -7,6 +7,7 @@ mod bad_input;
 mod bad_spans;
 mod balanced;
 mod cluster_tls;
+mod erasure;
 mod little_memory;
 mod load_generator;
 mod masking;

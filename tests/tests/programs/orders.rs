@@ -172,7 +172,21 @@ fn no_program_takes_orders_from_who_shows_nothing() {
         refused.is_superset(&own(&[&orders[..], &snapshots, &of_store].concat())),
         "{refused:?}"
     );
-    assert_eq!(try_all(&cluster.select[0]), own(&["/internal/queries/end"]));
+    let erasing = [
+        "",
+        "/count",
+        "/spans",
+        "/again",
+        "/{number}",
+        "/{number}/list",
+        "/{number}/withdraw",
+    ];
+    let mut of_select: BTreeSet<String> = erasing.map(|path| format!("/select/erase{path}")).into();
+    of_select.insert("/internal/queries/end".to_owned());
+    assert_eq!(try_all(&cluster.select[0]), of_select);
+    // Without a secret, storage nodes cannot tell a select node from a stranger.
+    let (status, refused) = cluster.select[0].get("/select/erase");
+    assert!(status == 502 && refused.contains("--cluster.secretFile"), "{refused}");
     assert_eq!(try_all(&cluster.insert[0]), own(&[]));
 }
 

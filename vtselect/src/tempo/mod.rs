@@ -6,6 +6,7 @@
 
 mod columns;
 mod error;
+mod found;
 mod handlers;
 mod json;
 mod links;
@@ -30,6 +31,7 @@ use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 
+pub(crate) use found::found;
 pub(crate) use streaming::StreamingQuerier;
 
 /// The path below which the API lies.

@@ -14,11 +14,12 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const RIGHTS: [(&str, Right); 4] = [
+const RIGHTS: [(&str, Right); 5] = [
     ("insert", Right::Insert),
     ("select", Right::Select),
     ("metrics", Right::Metrics),
     ("admin", Right::Admin),
+    ("erase", Right::Erase),
 ];
 
 #[derive(Serialize)]

@@ -25,12 +25,14 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         | Command::NextEpoch { .. }
         // A select node tells any storage node.
         | Command::TakeDuty(_)
+        | Command::Erase(_)
         | Command::Barrier
         // An operator asks any node.
         | Command::SetSettings(_)
         | Command::SetRetention { .. }
         | Command::AcceptLimit(_)
         | Command::KeepAgainFrom(_)
+        | Command::EmptyBin { .. }
         | Command::Drain { .. }
         | Command::Remove { .. }
         | Command::Rejoin { .. }
@@ -54,6 +56,7 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         | Command::Release { .. }
         | Command::Outdate { .. }
         | Command::SetCrowded { .. }
+        | Command::AgeBin(_)
         | Command::AdmitLoss { .. }
         | Command::RaiseLevel { .. }
         | Command::ShareKey { .. } => false,

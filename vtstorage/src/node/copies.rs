@@ -55,7 +55,8 @@ fn reasons(state: &ClusterState, copies: Option<&Copies>) -> Vec<String> {
     let damaged = copies.to_repair.iter().map(|(node, parts)| {
         let addr = addr(state, *node);
         format!(
-            "{addr} has {parts} damaged parts and has not fetched them from other nodes yet (`GET /internal/damage`)"
+            "{addr} has {parts} damaged parts and has not fetched them from other nodes yet (`GET /internal/damage`), or is \
+             behind with an erasure (`vtctl erase list`)"
         )
     });
     missing

@@ -1,6 +1,7 @@
 //! The node as others see it: the engine, the hints that it keeps, and its place in the cluster behind one contract.
 
 use super::epochs::{Epochs, WritePass};
+use super::erasure::NodeEraser;
 use super::notices::Notices;
 use crate::cluster::{ClusterNode, LocalStore, PeerError};
 use crate::engine::store::{Engine, HintStore};
@@ -10,9 +11,9 @@ use crate::server::Host;
 use crate::transfer::{Route, Written};
 use async_trait::async_trait;
 use common::cluster::{
-    AskedLimit, ClusterState, DiskLimit, Duty, Extent, HintCount, Incarnation, MemberState, NodeAnswers, NodeId,
-    NodePart, NodeQuery, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite, Room, StorageNode,
-    StoreFigures,
+    AskedLimit, ClusterState, DiskLimit, Duty, Eraser, Erasures, Extent, HintCount, Incarnation, MemberState,
+    NodeAnswers, NodeId, NodePart, NodeQuery, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite, Room,
+    StorageNode, StoreFigures,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::query::Shape;
@@ -63,6 +64,10 @@ impl LocalStore for Store {
         self.engine.unreadable_parts()
     }
 
+    fn is_behind_with(&self, erasures: &Erasures) -> bool {
+        self.engine.overdue_erasure(erasures).is_some()
+    }
+
     fn disk_hangs(&self) -> bool {
         self.engine.silent_disk().is_some()
     }
@@ -85,6 +90,14 @@ impl LocalStore for Store {
 
     fn first_day_with_room(&self) -> u32 {
         self.engine.first_day_with_room()
+    }
+
+    fn bin_needed_before(&self) -> u32 {
+        self.engine.bin_needed_before()
+    }
+
+    fn bin_period(&self) -> Duration {
+        self.engine.bin_period().as_duration()
     }
 
     fn asked_limit(&self) -> Option<AskedLimit> {
@@ -131,6 +144,7 @@ pub struct LocalNode {
     notices: Notices,
     /// The way to other members, for writers that do not reach them
     route: Option<Route>,
+    eraser: Option<Arc<NodeEraser>>,
 }
 
 impl LocalNode {
@@ -151,12 +165,19 @@ impl LocalNode {
             written: Arc::default(),
             notices: Notices::default(),
             route: None,
+            eraser: None,
         }
     }
 
     /// Has it pass writes on to other members.
     pub fn with_route(mut self, route: Route) -> Self {
         self.route = Some(route);
+        self
+    }
+
+    /// Has it answer about erasures, and answer no reads while it is behind with one.
+    pub(super) fn with_eraser(mut self, eraser: Arc<NodeEraser>) -> Self {
+        self.eraser = Some(eraser);
         self
     }
 
@@ -320,6 +341,10 @@ impl StorageNode for LocalNode {
         Ok(self.notices.exchange(notice))
     }
 
+    fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+        self.eraser.clone().map(|eraser| eraser as Arc<dyn Eraser>)
+    }
+
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
         self.come_to(&query).await?;
         let cut_by_slots = is_cut_by_slots(&query);
@@ -333,6 +358,10 @@ impl StorageNode for LocalNode {
         if !in_sync && !at_once && self.cluster.unmarked() {
             // There is no leader. Others are asked, or this node again as a last resort: the answer would be thrown away.
             return Ok(futures::stream::iter([Ok(NodePart::End { in_sync })]).boxed());
+        }
+        // Only now: with its lease the node may have learnt of an order. Also as a last resort, where an error is the lesser evil.
+        if let (Some(eraser), Some(state)) = (&self.eraser, self.cluster.state()) {
+            eraser.allow_reads(&state)?;
         }
         let answers = self.replicas.query(query.plan, query.extent.clone(), context)?;
         // What was to be seen was fixed just now: if the node has given up some of it meanwhile, it may be gone.

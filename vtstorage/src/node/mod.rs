@@ -2,10 +2,12 @@
 //! order. Composition only: what a node is for others is in [`LocalNode`](local), the rest in its parts.
 
 mod answers;
+mod bin;
 mod config;
 mod copies;
 mod effect;
 mod epochs;
+mod erasure;
 mod gauges;
 mod hint_recipients;
 mod in_sync;
@@ -24,6 +26,7 @@ mod trouble;
 mod waiting;
 
 pub use config::{StorageNodeConfig, command};
+pub use erasure::NodeEraser;
 pub use hint_recipients::recipients;
 pub use internal::{INTERNAL_REQUIRED_RIGHTS, internal_router};
 pub use local::LocalNode;
@@ -131,14 +134,9 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
     );
     let queries = queries_router(service.queries().clone());
     let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
-    let snapshots = Snapshots::new(
-        &config.storage.storage_data_path,
-        engine.clone(),
-        Some(node.of_cluster()),
-    );
     let routes = internal_router(engine.clone())
         .merge(in_sync::in_sync_router(node.cluster.clone()))
-        .merge(snapshot_router(Arc::new(snapshots)))
+        .merge(snapshot_router(node.snapshots.clone()))
         .merge(status::status_router(node.status()))
         .merge(queries)
         .merge(grpc);
@@ -247,6 +245,7 @@ struct Node {
     given: GivenFlags,
     moves: MoveConfig,
     delivery: HintDelivery,
+    snapshots: Arc<Snapshots>,
     disk: Arc<RocksDisk>,
     transfers: Transfers,
     tasks: JoinSet<()>,
@@ -276,8 +275,11 @@ impl Node {
         let route = route(cluster.clone(), Nodes::new(credentials.clone(), WhileIdle::Rest));
         let grace = config.transfers.cluster_epoch_grace.as_duration();
         let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), grace);
-        let local = Arc::new(local.with_route(route.clone()));
+        let snapshots = snapshots_of(config, &engine, &disk, &cluster);
+        let eraser = NodeEraser::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
+        let local = Arc::new(local.with_route(route.clone()).with_eraser(eraser.clone()));
         let mut tasks = JoinSet::new();
+        tasks.spawn(eraser.follow());
         tasks.spawn(follow(
             cluster.clone(),
             engine.clone(),
@@ -306,6 +308,7 @@ impl Node {
             local,
             cluster,
             given,
+            snapshots,
             disk,
             moves: config.transfers.moves(),
             tasks,
@@ -329,13 +332,6 @@ impl Node {
         }
     }
 
-    fn of_cluster(&self) -> ClusterPart {
-        ClusterPart {
-            disk: self.disk.clone(),
-            node: self.cluster.clone(),
-        }
-    }
-
     async fn stop(mut self) {
         drop(self.transfers);
         drop(self.delivery);
@@ -343,6 +339,20 @@ impl Node {
         self.disk.wait_no_longer();
         self.cluster.shutdown().await;
     }
+}
+
+fn snapshots_of(
+    config: &StorageNodeConfig,
+    engine: &Arc<Engine>,
+    disk: &Arc<RocksDisk>,
+    cluster: &Arc<ClusterNode>,
+) -> Arc<Snapshots> {
+    let of_cluster = ClusterPart {
+        disk: disk.clone(),
+        node: cluster.clone(),
+    };
+    let path = &config.storage.storage_data_path;
+    Arc::new(Snapshots::new(path, engine.clone(), Some(of_cluster)))
 }
 
 fn membership(
@@ -401,7 +411,7 @@ async fn follow(
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
             local.applied(&state);
-            engine.keep_from(state.oldest_day, state.today);
+            engine.keep_days(state.oldest_day, state.bin.clone(), state.today);
             credentials.bind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
             told.tell(&state, cluster.id(), flags, &engine);

@@ -5,6 +5,7 @@
 //!
 //! - it is marked: writes were acknowledged that it has not got yet;
 //! - copies are still being made on it of what others lost with their disks, or of nodes that are not waited for any longer;
+//! - it has yet to carry out an erasure that the others have;
 //! - blocks of it are damaged, and not fetched from a replica yet;
 //! - it may miss something without knowing it: its disk does not answer, or it does not hear from the others. See `trouble`.
 //!
@@ -104,6 +105,9 @@ impl Readiness {
         let Some(state) = state.filter(|_| self.cluster.has_caught_up()) else {
             return Some(Lacks::News);
         };
+        if let Some(number) = self.engine.overdue_erasure(&state.erasures) {
+            return Some(Lacks::Erasure(number));
+        }
         let mendable = || {
             let damaged = self.engine.damaged().into_iter();
             damaged.filter(|part| !self.unmendable.has(part.day)).count()
@@ -142,6 +146,8 @@ enum Lacks {
     Copies(usize),
     #[error("{0} damaged parts of its store are still to be fetched from replicas")]
     Parts(usize),
+    #[error("it has yet to carry out erasure {0}, and answers no reads")]
+    Erasure(u64),
     /// It may miss something without knowing it
     #[error(transparent)]
     Sight(Trouble),

@@ -17,8 +17,8 @@ use common::rpc::proto::{
     HintsForResponse, MarkRequest, MarkResponse, PullRequest, QueryRequest, SnapshotRequest, StateFrame, WriteFrame,
 };
 use common::rpc::{
-    Credentials, Greeting, MAX_MESSAGE, MAX_STATE, NO_MARK, duty_of, duty_to, guarded, messages, pull_frames,
-    state_frame, status,
+    Credentials, Greeting, MAX_MESSAGE, MAX_STATE, NO_MARK, duty_of, duty_to, erase_frames, guarded, messages,
+    pull_frames, state_frame, status,
 };
 use common::running::{Caller, Queries};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -85,6 +85,13 @@ fn figures(store: StoreFigures) -> proto::StoreFigures {
         days: store.days,
         damaged: store.damaged,
         read_only: store.is_read_only,
+        bin: store.bin.map(|bin| proto::BinFigures {
+            first_day: bin.first_day,
+            last_day: bin.last_day,
+            spans: bin.spans,
+            bytes: bin.bytes,
+            until: bin.until,
+        }),
     }
 }
 
@@ -226,12 +233,25 @@ impl Storage for StorageService {
         // Whoever asked may go away before there is a stream.
         let guard = context.cancel_on_drop();
         let (tenant, plan) = (query.plan.tenant, query.plan.clone());
-        let text = move || format!("{:?} of spans with {:?}", plan.shape, plan.filter);
+        let is_secret = context.is_for_erasure();
+        let text = move || match is_secret {
+            true => "an erasure".to_owned(),
+            false => format!("{:?} of spans with {:?}", plan.shape, plan.filter),
+        };
         let by = Caller::of(request.extensions());
         let listed = self.at_work.begin(tenant, by, Box::new(text), &context);
         let parts = self.node.query(query, context).await.map_err(refused)?;
         let frames = answer_stream::frames(parts, schema, (guard, turn, listed));
         Ok(Response::new(answer_stream::begun(frames).await))
+    }
+
+    type EraseStream = BoxStream<'static, Result<proto::EraseFrame, Status>>;
+
+    async fn erase(&self, call: Request<Streaming<proto::EraseFrame>>) -> Result<Response<Self::EraseStream>, Status> {
+        let eraser = self.node.eraser();
+        let eraser = eraser.ok_or_else(|| Status::unimplemented("this node's store cannot erase"))?;
+        let frames = erase_frames::answer(&*eraser, call.into_inner()).await?;
+        Ok(Response::new(stream::iter(frames).map(Ok).boxed()))
     }
 
     async fn hints_for(&self, request: Request<HintsForRequest>) -> Result<Response<HintsForResponse>, Status> {

@@ -30,8 +30,12 @@ impl Command {
             Self::Mark { .. } => false,
             // Days may be deleted for ever, and there may be room for them again, or the node have other flags by now.
             Self::SetOldestDay(_) | Self::SetToday { .. } | Self::ReportFlags { .. } => false,
+            // The same of the bin, which may hold other days by then.
+            Self::AgeBin(_) | Self::EmptyBin { .. } => false,
             // An operator would be asked about flags that the node no longer has.
             Self::TellFlags { .. } | Self::AskLimit { .. } => false,
+            // Whoever ordered or withdrew it was told that it failed.
+            Self::Erase(_) => false,
             // It is tried until there is a cluster.
             Self::Init { .. } => true,
             // The node could not be asked whether it keeps hints, and may be dead by then.

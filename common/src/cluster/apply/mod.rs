@@ -2,6 +2,7 @@
 
 mod days;
 mod duty;
+mod erasures;
 mod late;
 mod lost;
 mod marks;
@@ -128,6 +129,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Ref
         Command::TellFlags { node, given, restarted } => settings::tell_flags(state, *node, *given, *restarted),
         Command::AskLimit { node, asked } => settings::ask_limit(state, *node, *asked),
         Command::AcceptLimit(limit) => Ok(settings::accept_limit(state, *limit)),
+        Command::AgeBin(time) => Ok(days::change_bin(state, |bin| bin.age(*time))),
+        Command::EmptyBin { before } => Ok(days::change_bin(state, |bin| bin.empty_before(*before))),
         Command::SetOldestDay(day) => days::keep_from(state, *day),
         Command::SetToday { day, is_jump } => days::set_today(state, *day, *is_jump),
         Command::KeepAgainFrom(day) => Ok(days::keep_again_from(state, *day)),
@@ -150,6 +153,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Ref
         Command::SetBack { node, life, last_day } => set_back(state, *node, *life, *last_day),
         Command::AdmitLoss { version, last_day } => Ok(admit_loss(state, *version, *last_day)),
         Command::Reunite { part, last_day } => reunite(state, part, *last_day),
+        Command::Erase(change) => erasures::change(state, change),
         Command::TakeDuty(taken) => Ok(duty::take(state, taken)),
         command => change_moves(state, command),
     }

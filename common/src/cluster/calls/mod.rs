@@ -2,10 +2,11 @@
 //! server in its process, and tests over memory.
 
 pub(super) mod digest;
+pub(super) mod eraser;
 pub(super) mod figures;
 pub(super) mod peer;
 
-use crate::cluster::{ClusterState, Duty, NodeId, Slot, SlotSet};
+use crate::cluster::{ClusterState, Duty, Eraser, NodeId, Slot, SlotSet};
 use crate::contract::{QueryContext, QueryError, WriteError};
 use crate::ids::{Epoch, RequestId, TenantId};
 use crate::query::{Answer, Plan};
@@ -136,6 +137,11 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Keeps a notice until its sender comes with the next one, or for an hour, and answers with those of others.
     async fn exchange(&self, _: Notice) -> Result<Vec<Notice>, WriteError> {
         Err(WriteError::Unavailable("this node keeps no notices".to_owned()))
+    }
+
+    /// The same node, to be asked about erasures; `None` where its store cannot erase.
+    fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+        None
     }
 
     /// Starts a query. Dropping the answer cancels it.

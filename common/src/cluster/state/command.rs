@@ -1,8 +1,8 @@
 //! What may be asked of the replicated state: each change of it is one command.
 
 use crate::cluster::{
-    AskedLimit, ClusterId, DiskLimit, Duty, GivenFlags, Level, MembersKey, Move, NewMember, NodeId, Owners, Part,
-    Settings, SettingsOfFlags, SlotSet,
+    AskedLimit, BinTime, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, Level, MembersKey, Move, NewMember,
+    NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet,
 };
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
@@ -115,6 +115,10 @@ pub enum Command {
     SetOldestDay(u32),
     /// Days from this one on are kept again, as far as they are young enough: a disk was too full for them.
     KeepAgainFrom(u32),
+    /// Time has passed for the days in the bin: those whose time is over are deleted.
+    AgeBin(BinTime),
+    /// Days in the bin before this one are deleted before their time: a disk needs their space, or an operator says so.
+    EmptyBin { before: u32 },
     /// Age is counted from this day.
     SetToday {
         day: u32,
@@ -169,6 +173,8 @@ pub enum Command {
     NextEpoch { epoch: Epoch },
     /// A process beside the storage nodes has its duty from now on, or still has it, if the beat is the last one.
     TakeDuty(Duty),
+    /// Somebody orders an erasure, or an order comes a step further.
+    Erase(ErasureChange),
     /// Changes nothing: whoever gets its answer knows the version that all before it have come to.
     Barrier,
     /// Commands up to this level may be proposed from now on: all of these members understand them, and there are no others.
@@ -199,6 +205,8 @@ impl Command {
             | Self::AskLimit { .. }
             | Self::AcceptLimit(_)
             | Self::SetCrowded { .. } => Level::GUARDED,
+            Self::AgeBin(_) | Self::EmptyBin { .. } => Level::BIN,
+            Self::Erase(_) => Level::ERASURE,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

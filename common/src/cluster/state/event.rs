@@ -49,6 +49,8 @@ pub enum Event {
     /// The node has said what its flags are
     FlagsReported(NodeId),
     OldestDay(u32),
+    /// Time has passed for the bin, or days have left it: none before this one is on the disks any more
+    GoneBefore(u32),
     /// Age is counted from this day
     Today(u32),
     /// Spans are written under this epoch from now on
@@ -88,6 +90,8 @@ pub enum Event {
     Reunited(ClusterId),
     /// The storage nodes have forgotten a part of the cluster's history
     LossAdmitted,
+    /// There is another order to erase, or one has come a step further
+    ErasuresChanged,
     /// What only a leader of a later release knows
     #[serde(untagged)]
     Newer(serde_json::Value),

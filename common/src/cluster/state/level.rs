@@ -19,8 +19,12 @@ impl Level {
     pub const LOST_HINTS: Self = Self(3);
     /// What shortens or deletes waits for an operator, and nodes tell how full their disks are.
     pub const GUARDED: Self = Self(4);
+    /// Days that are no longer kept stay in the bin for a while.
+    pub const BIN: Self = Self(5);
+    /// Spans can be erased.
+    pub const ERASURE: Self = Self(6);
     /// What this program understands.
-    pub const NEWEST: Self = Self::GUARDED;
+    pub const NEWEST: Self = Self::ERASURE;
 }
 
 impl Default for Level {

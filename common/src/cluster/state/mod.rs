@@ -1,7 +1,9 @@
 //! The replicated state of a cluster: small, and the same on every node at the same version.
 
+pub(super) mod bin;
 pub(super) mod command;
 pub(super) mod duty;
+pub(super) mod erasure;
 pub(super) mod event;
 pub(super) mod flagged;
 pub(super) mod level;
@@ -15,8 +17,11 @@ pub(super) mod waiting;
 
 use crate::cluster::{AgreedKey, ClusterId, Duty, Level, Member, NodeId, Settings, Slot, TakenFromFlags, Transfers};
 use crate::ids::Epoch;
+use bin::Bin;
+use erasure::Erasures;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// From an epoch on, a slot's spans lie on these nodes, until the next entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -130,9 +135,12 @@ pub struct ClusterState {
     pub settings: Settings,
     pub members: BTreeMap<NodeId, Member>,
     pub placement: Placement,
-    /// The first day (days since 1970-01-01, UTC) whose spans are kept: no day before it is young enough, and has room on all
+    /// The first day (days since 1970-01-01, UTC) whose spans are shown: no day before it is young enough, and has room on all
     /// disks
     pub oldest_day: u32,
+    /// The days before it that are still on the disks. A matter of the storage nodes: others see an empty one
+    #[serde(default)]
+    pub bin: Bin,
     /// Nothing is written under this epoch and earlier ones any more, not even as a hint. The state of an earlier
     /// release has none: 0, under which nothing is written in a cluster.
     #[serde(default)]
@@ -153,8 +161,8 @@ pub struct ClusterState {
     /// they have
     #[serde(default)]
     pub today: Option<u32>,
-    /// The first day that there is room for on all disks; 0 where there is for all. Kept apart from what age deletes: that is
-    /// gone for good, while this may be undone
+    /// The first day that there is room for on all disks; 0 where there is for all. Kept apart from what age deletes, as it is
+    /// undone by another command
     #[serde(default)]
     pub oldest_day_with_room: u32,
     /// Of those who write numbers of spans elsewhere
@@ -170,6 +178,9 @@ pub struct ClusterState {
     /// A matter of the storage nodes: others see none
     #[serde(default)]
     pub members_key: Option<AgreedKey>,
+    /// A matter of the storage nodes: others see none, and ask for them
+    #[serde(default)]
+    pub erasures: Arc<Erasures>,
 }
 
 impl ClusterState {
@@ -183,6 +194,7 @@ impl ClusterState {
             members: BTreeMap::new(),
             placement: Placement::default(),
             oldest_day: 0,
+            bin: Bin::default(),
             sealed: Epoch(0),
             placed_at: 1,
             transfers: Transfers::default(),
@@ -194,11 +206,17 @@ impl ClusterState {
             begun: Epoch(0),
             reunited: BTreeSet::new(),
             members_key: None,
+            erasures: Arc::default(),
         }
     }
 
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.get(&id)
+    }
+
+    /// The first day that has to be on the disks: the first one of the bin, or else the first one that is shown.
+    pub fn gone_before(&self) -> u32 {
+        self.bin.gone_before(self.oldest_day)
     }
 
     /// Whether nodes are named in the state before they keep hints.

@@ -40,6 +40,8 @@ pub enum Refused {
     NoTransfer(u64),
     #[error("bad move: {0}")]
     BadMove(String),
+    #[error("{0}")]
+    BadErasure(String),
     /// Some member may run a release that does not know the command
     #[error("not all storage nodes know this yet: upgrade all of them, and start or remove those that are away")]
     NotAllKnow(Level),

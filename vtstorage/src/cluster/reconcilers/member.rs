@@ -110,6 +110,9 @@ async fn tell_all(core: &Core) {
 
 /// What this node tells the leader when it asks for a lease.
 pub(in crate::cluster) fn lease_request(core: &Core) -> LeaseRequest {
+    let is_behind = core
+        .state()
+        .is_some_and(|state| core.store.is_behind_with(&state.erasures));
     LeaseRequest {
         node: core.id(),
         incarnation: core.about.incarnation,
@@ -118,11 +121,11 @@ pub(in crate::cluster) fn lease_request(core: &Core) -> LeaseRequest {
         level: Level::NEWEST,
         calendar: calendar(&*core.store),
         report: Report {
-            // While the cluster does not know what this node lacks, or has alone, it must not pass for well.
+            // While the cluster does not know what this node lacks, or has alone, or while it answers no reads, it must not pass for well.
             damaged: core
                 .store
                 .damaged()
-                .saturating_add((core.is_set_back() || core.brings().is_some()).into()),
+                .saturating_add((core.is_set_back() || core.brings().is_some() || is_behind).into()),
             progress: core.remembered().progress,
             disk_hangs: core.store.disk_hangs(),
             room: core.store.room(),
@@ -195,6 +198,11 @@ fn news(core: &Core, state: &ClusterState) -> Option<Command> {
             life: core.identity.life(),
             last_day: core.last_day(),
         });
+    }
+    // Before anything is moved or given up for want of room.
+    let before = core.store.bin_needed_before().min(state.oldest_day);
+    if before > state.gone_before() {
+        return Some(Command::EmptyBin { before });
     }
     let full = core.store.full();
     if known.full != full {

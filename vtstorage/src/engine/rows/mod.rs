@@ -95,6 +95,28 @@ impl Values {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
+    /// The value at a place, if these are signed numbers.
+    pub fn int(&self, at: usize) -> Option<i64> {
+        match self {
+            Self::Int(ints) => ints.get(at).map(u64::cast_signed),
+            Self::Const {
+                value: AttrValue::Int(value),
+                ..
+            } => Some(*value),
+            _ => None,
+        }
+    }
+
+    /// The value at a place, if these are texts.
+    pub fn text(&self, at: usize) -> Option<&[u8]> {
+        match self {
+            Self::Dict { dict, codes } => codes.get(at).map(|code| dict.get(code as usize)),
+            Self::Text(texts) => Some(texts.get(at)),
+            Self::Const { value, .. } => value.as_str().map(str::as_bytes),
+            _ => None,
+        }
+    }
 }
 
 impl LoadedRows {

@@ -6,8 +6,8 @@
 //!
 //! 1. `commit`: who changes which blocks and partitions there are, on the disk and for queries. It is held while chunks are
 //!    written, which can take seconds. Never take it where a client waits: appends and queries do without it.
-//! 2. `merges`' state.
-//! 3. The gate of `heads`: appends share it while they log, and sealing has it alone.
+//! 2. `merges`' state, or `own_bin`, which is held while it is written down.
+//! 3. `erasures`' own lock, then its doors, which appends share. Then the gate of `heads`: appends share it while they log, and sealing has it alone.
 //! 4. The entry of `heads`: who compares a batch with what is stored, which may read blocks, and who swaps rows for copies of them.
 //! 5. `heads`' state, `retired`, and all others: for a few steps in memory. Whoever holds one of these takes no other lock, and
 //!    neither reads nor writes the disk. Exceptions are `shown_hints`, which is taken before `hints`, and what writes a small
@@ -20,9 +20,11 @@ use crate::engine::store::control::arrivals::Arrivals;
 use crate::engine::store::control::counters::Counters;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::control::day::StoreDay;
+use crate::engine::store::control::erasures::Erasures;
 use crate::engine::store::control::flushes::FlushControl;
 use crate::engine::store::control::hints::Hints;
 use crate::engine::store::control::merges::MergeControl;
+use crate::engine::store::control::own_bin::OwnBin;
 use crate::engine::store::control::retention::StoreRetention;
 use crate::engine::store::control::retention_floor::RetentionFloor;
 use crate::engine::store::control::retired::Retired;
@@ -50,7 +52,8 @@ use common::otlp::SharedResources;
 use common::today::Now;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
 /// The store of one node.
@@ -62,6 +65,7 @@ pub(crate) struct StoreInner {
     pub(crate) log_marks: LogMarks,
     pub(crate) chunks: Arc<ChunkStore>,
     pub(crate) heads: Heads,
+    pub(crate) erasures: Erasures,
     pub(crate) hints: Hints,
     pub(crate) dedup: Arc<RequestDedup>,
     pub(crate) packer: WalPacker,
@@ -89,8 +93,12 @@ pub(crate) struct StoreInner {
     pub(crate) damages: Arc<Damages>,
     /// For how long spans are kept, where the store is alone
     pub(crate) retention: StoreRetention,
-    /// What the cluster keeps, where the store is a part of one
+    /// Which days are shown, and which are in the bin
     pub(crate) retention_floor: RetentionFloor,
+    /// Where the store is alone
+    pub(crate) own_bin: Mutex<OwnBin>,
+    /// While there are days before this one, the bin does not count for `limits`: see `upkeep::limits`
+    pub(crate) spared_before: AtomicU32,
     pub(crate) day: StoreDay,
     pub(crate) space: Mutex<SpaceKeeper>,
     pub(crate) limits: Mutex<DiskLimits>,
@@ -138,6 +146,7 @@ impl StoreInner {
                 found.partitions,
             ),
             hints: found.hints,
+            erasures: Erasures::default(),
             dedup: Arc::new(RequestDedup::new(config.storage_max_seen_requests)),
             packer: WalPacker::default(),
             unpacker: Unpacker::default(),
@@ -160,6 +169,8 @@ impl StoreInner {
             damages,
             retention: StoreRetention::default(),
             retention_floor: RetentionFloor::default(),
+            own_bin: Mutex::default(),
+            spared_before: AtomicU32::default(),
             day: StoreDay::default(),
             space: Mutex::default(),
             limits: Mutex::default(),
@@ -188,16 +199,20 @@ impl StoreInner {
         }
     }
 
-    /// Which spans are taken and kept now.
+    /// Which spans are taken from clients now: none that would be out of sight at once.
     pub(crate) fn window(&self) -> Window {
-        match self.retention_floor.is_agreed() {
-            true => Window::from_day(self.retention_floor.first_day()),
-            false => Window::around(
-                self.now(),
-                self.retention.period(),
-                self.config.future_retention.as_duration(),
-            ),
+        let first_shown = self.retention_floor.first_day();
+        if self.retention_floor.is_agreed() {
+            return Window::from_day(first_shown);
         }
+        let mut window = self.window_of(self.retention.period());
+        window.first_day = window.first_day.max(first_shown);
+        window
+    }
+
+    /// The same by their age alone, of a store that is alone and has this retention.
+    pub(crate) fn window_of(&self, retention: Duration) -> Window {
+        Window::around(self.now(), retention, self.config.future_retention.as_duration())
     }
 
     /// Decodes a `TracesData` message.

@@ -18,12 +18,14 @@
 //! | `upkeep` | Flush, merge, retention and what else happens later |
 //! | `recovery` | Puts in order what a stop has left behind |
 //! | `hints` | Writes kept for nodes that are away |
+//! | `erasure` | Takes what is erased out of all of these |
 //! | `engine` | [`Engine`], the door: opens the store, runs its threads, hands calls on |
 
 mod control;
 mod damage;
 mod disk;
 mod engine;
+mod erasure;
 mod hints;
 mod inner;
 mod log;

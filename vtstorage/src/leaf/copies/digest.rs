@@ -6,6 +6,8 @@ use crate::engine::store::{View, background};
 use crate::leaf::Leaf;
 use crate::leaf::extent::RowExtent;
 use common::cluster::{Extent, ExtentRange, Slot, SlotDigest, SlotSet};
+use common::erasure::Doors;
+use common::ids::TraceId;
 use common::time::TimeRange;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
@@ -18,16 +20,17 @@ const HELD: u64 = 4 << 20;
 
 impl Leaf<'_> {
     /// The digest of each slot in the extent that has spans, over heads and blocks.
+    /// Traces that an order to erase names are left out: two nodes do not carry it out at the same moment.
     ///
     /// # Errors
     /// When some of it cannot be read.
     pub async fn digest(self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
-        let (view, lacks) = self.0.view_of(TimeRange::ALL, Some(&extent));
+        let (view, lacks) = self.0.stored_view_of(TimeRange::ALL, Some(&extent));
         if lacks {
             return Err(StorageError::corrupt("store", "some of it is damaged"));
         }
-        let finder = self.0.block_finder();
-        background::done(move || digest(&view, &extent, &|block, why| finder.unreadable(block, why))).await
+        let (finder, doors) = (self.0.block_finder(), self.0.doors());
+        background::done(move || digest(&view, &extent, &doors, &|block, why| finder.unreadable(block, why))).await
     }
 }
 
@@ -35,6 +38,7 @@ impl Leaf<'_> {
 fn digest(
     view: &View,
     extent: &Extent,
+    doors: &Doors,
     unreadable: &Unreadable<'_>,
 ) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
     let heads = view.batches().map(|head| head.batch.rows.len() as u64).sum::<u64>();
@@ -46,8 +50,11 @@ fn digest(
         let part: SlotSet = part.filter(|slot| u64::from(slot.0) % passes == pass).collect();
         let mut hashes = BySlot::new();
         let mut identities = Identities::new(None, |trace, identity: &[u8], _| {
-            let slot = Slot::of(trace, extent.slots);
-            hashes.entry(slot).or_default().push(xxh3_64(identity));
+            let hash = TraceId::hash(&trace);
+            if !doors.may_name(hash) {
+                let slot = Slot::of_hash(hash, extent.slots);
+                hashes.entry(slot).or_default().push(xxh3_64(identity));
+            }
         });
         identities.visit_view(view, &RowExtent::new(restricted(extent, &part)), unreadable)?;
         all.extend(into_digests(hashes));

@@ -11,7 +11,6 @@ use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{Column, SpanField};
 use common::span::duration_nanos;
 use common::time::UnixNanos;
-use common::value::AttrValue;
 
 /// Calls a function with the trace, the identity and the duration of each span that it visits. Superseded rows are not visited.
 pub(super) struct Identities<F> {
@@ -136,9 +135,9 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
                 tenant,
                 trace: trace.at(row, trace_of)?,
                 span: span.at(row, span_of)?,
-                kind: kind.at(row, int_of)? as i32,
+                kind: kind.at(row, Values::int)? as i32,
                 start: start.at(row, uint_of)?,
-                name: name.at(row, text_of)?,
+                name: name.at(row, Values::text)?,
                 duration: duration.at(row, uint_of)?,
             };
             self.visit(&identity);
@@ -206,29 +205,9 @@ fn span_of(values: &Values, at: usize) -> Option<SpanId> {
     }
 }
 
-fn int_of(values: &Values, at: usize) -> Option<i64> {
-    match values {
-        Values::Int(ints) => ints.get(at).map(u64::cast_signed),
-        Values::Const {
-            value: AttrValue::Int(value),
-            ..
-        } => Some(*value),
-        _ => None,
-    }
-}
-
 fn uint_of(values: &Values, at: usize) -> Option<u64> {
     match values {
         Values::UInt(ints) => ints.get(at),
-        _ => None,
-    }
-}
-
-fn text_of(values: &Values, at: usize) -> Option<&[u8]> {
-    match values {
-        Values::Dict { dict, codes } => codes.get(at).map(|code| dict.get(code as usize)),
-        Values::Text(texts) => Some(texts.get(at)),
-        Values::Const { value, .. } => value.as_str().map(str::as_bytes),
         _ => None,
     }
 }

@@ -63,6 +63,8 @@ counters! {
     merge_failures = "vt_merge_failures_total": "merges that failed",
     refused_names = "vt_catalogue_names_refused_total": "span names beyond --storage.maxNamesPerService, once per flush",
     expired_rows = "vt_rows_expired_total": "spans that had grown too old when they were to be written as blocks",
+    erased_rows = "vt_rows_erased_total": "stored spans that were erased, or lost an attribute, by an order",
+    erased_arrivals = "vt_erased_arrivals_total": "spans that an order to erase names, and that came again: dropped, or stored without the attribute",
     dropped_partitions = "vt_partitions_dropped_total": "partitions dropped by retention",
     quarantined_records = "vt_quarantined_records_total": "log records that could not be read and were put aside",
     log_losses = "vt_log_losses_total": "starts at which the log lacked acknowledged spans, or may have lacked them",

@@ -19,6 +19,8 @@ pub(crate) struct Hints {
     pub(crate) stored: watch::Sender<u64>,
     /// Bytes of deleted hints that may still take space
     pub(crate) dead: AtomicU64,
+    /// Held while hints are deleted, and while one is written anew
+    pub(crate) replacing: Mutex<()>,
     /// The numbers of hints that could not be read
     pub(crate) unreadable: Mutex<BTreeSet<u64>>,
 }
@@ -37,6 +39,7 @@ impl Hints {
             ledger: Mutex::new(ledger),
             stored: watch::Sender::new(0),
             dead: AtomicU64::default(),
+            replacing: Mutex::default(),
             unreadable: Mutex::default(),
         })
     }

@@ -2,19 +2,21 @@
 //! own lock. They know nothing of the store as a whole, so that they can be used and tested alone.
 //!
 //! # Locks
-//! Each is held for a few steps in memory, by whoever holds nothing or `commit`. Two are exceptions:
-//! [`MergeControl`](merges::MergeControl) looks at the heads while it plans, and [`Damages`](damages::Damages) writes its
-//! small file, so that a later change cannot be overtaken by an earlier one.
+//! Each is held for a few steps in memory, by whoever holds nothing or `commit`. Three are exceptions:
+//! [`MergeControl`](merges::MergeControl) looks at the heads while it plans, and [`Damages`](damages::Damages) and
+//! [`OwnBin`](own_bin::OwnBin) are held while they are written down, so that a later change cannot be overtaken by an earlier one.
 
 pub(super) mod arrivals;
 pub(crate) mod background;
 pub(super) mod counters;
 pub(super) mod damages;
 pub(super) mod day;
+pub(super) mod erasures;
 pub(super) mod flushes;
 pub(super) mod hint_ledger;
 pub(super) mod hints;
 pub(super) mod merges;
+pub(super) mod own_bin;
 pub(crate) mod retention;
 pub(super) mod retention_floor;
 pub(super) mod retired;

@@ -141,6 +141,20 @@ impl Catalogue {
         });
     }
 
+    /// Forgets a name that was deleted, and its service with the last one.
+    pub(crate) fn remove(&self, tenant: TenantId, service: &str, name: &SpanName) {
+        let mut tenants = self.tenants.write();
+        let Some(services) = tenants.get_mut(&tenant) else {
+            return;
+        };
+        if let Some(names) = services.get_mut(service) {
+            names.remove(name);
+            if names.is_empty() {
+                services.remove(service);
+            }
+        }
+    }
+
     /// Makes a change that was stored.
     pub(crate) fn apply(&self, change: CatalogueChange) {
         let mut tenants = self.tenants.write();

@@ -5,8 +5,14 @@
 //! | `default` | `mflushed`, `mnext_block`, `mtoday` | last flushed WAL sequence, next block id, day that age is counted from: u64 |
 //! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the limits of the disk that the store has lived with |
 //! | `default` | `mretention` | for how long a store that is alone keeps spans: see `control::retention` |
+//! | `default` | `mbin` | JSON: the bin of a store that is alone, see `control::own_bin` |
+//! | `default` | `mspared` | day u64: while there are earlier ones, the bin does not count for the limits of the disk |
 //! | `default` | `mlog_mark` | number and time of the last mark in the log: u64, u64 |
 //! | `default` | `ma` time u64 | the first block that was made from then on: u64 |
+//! | `default` | `merasures` | JSON: the orders to erase of a store that is alone |
+//! | `default` | `e` id u64 | JSON: how far the store has come with an erasure |
+//! | `default` | `l` id u64 | the list of an erasure, as text |
+//! | `default` | `w` day u32 | empty: files of the day may hold what was erased |
 //! | `default` | `p` day u32 | partition record |
 //! | `default` | `u` day u32, block u64 | empty: the block has chunks but no header |
 //! | `wal`, `quarantine` | sequence u64 | WAL record |
@@ -23,7 +29,7 @@ use super::catalogue::{Seen, SpanName};
 use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
-use common::cluster::{NodeId, Slot};
+use common::cluster::{ErasureId, NodeId, Slot};
 use common::ids::{Epoch, RequestId, TenantId};
 use common::time::UnixNanos;
 use std::sync::Arc;
@@ -47,8 +53,20 @@ pub(crate) const TODAY: &[u8] = b"mtoday";
 pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
 /// Key of what a store that is alone knows of its retention.
 pub(crate) const RETENTION: &[u8] = b"mretention";
+/// Key of the bin of a store that is alone.
+pub(crate) const BIN: &[u8] = b"mbin";
+/// Key of the first day that a limit of the disk has left when it was accepted.
+pub(crate) const SPARED: &[u8] = b"mspared";
+
+/// Key of the orders to erase of a store that is alone.
+pub(crate) const ORDERS: &[u8] = b"merasures";
+/// Keys that are never in an index, before and behind all that are.
+pub(crate) const AROUND_NAMES: [&[u8]; 2] = [b"a", b"z"];
 
 /// First bytes of keys.
+pub(crate) const ERASURE: u8 = b'e';
+const ERASURE_LIST: u8 = b'l';
+pub(crate) const UNSCOURED: u8 = b'w';
 pub(crate) const PARTITION: u8 = b'p';
 pub(crate) const UNOWNED: u8 = b'u';
 pub(crate) const HEADER: u8 = b'h';
@@ -91,6 +109,27 @@ pub(crate) fn unowned_block(key: &[u8]) -> Option<(u32, BlockId)> {
         u32::from_be_bytes(*day),
         BlockId(u64::from_be_bytes(block.try_into().ok()?)),
     ))
+}
+
+pub(crate) fn erasure(id: ErasureId) -> Vec<u8> {
+    [&[ERASURE][..], &id.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn erasure_id(key: &[u8]) -> Option<ErasureId> {
+    let id = key.strip_prefix(&[ERASURE])?;
+    Some(ErasureId(u64::from_be_bytes(id.try_into().ok()?)))
+}
+
+pub(crate) fn erasure_list(id: ErasureId) -> Vec<u8> {
+    [&[ERASURE_LIST][..], &id.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn unscoured(day: u32) -> Vec<u8> {
+    [&[UNSCOURED][..], &day.to_be_bytes()].concat()
+}
+
+pub(crate) fn unscoured_day(key: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(key.strip_prefix(&[UNSCOURED])?.try_into().ok()?))
 }
 
 pub(crate) fn arrival(at: UnixNanos) -> Vec<u8> {

@@ -17,3 +17,4 @@ pub(super) mod partition;
 pub(super) mod partitions;
 pub(super) mod rocks;
 mod scan;
+mod scour;

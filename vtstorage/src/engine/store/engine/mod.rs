@@ -1,7 +1,9 @@
 //! The engine as its users see it: open, write, look, flush, merge, shut down. Each method hands on to the room that does
-//! the work. What only the node of a cluster asks for is in `replica`, what concerns damage in `damage`.
+//! the work. What only the node of a cluster asks for is in `replica`, what concerns damage in `damage`, the bin in `bin`.
 
+mod bin;
 mod damage;
+mod erasure;
 mod open;
 mod replica;
 
@@ -10,7 +12,6 @@ use crate::engine::store::control::background::{blocking, no_thread};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::View;
 use crate::engine::store::policy::limits::WaitingLimit;
-use crate::engine::store::policy::retention::Window;
 use crate::engine::store::setup::config::StorageConfig;
 use crate::engine::store::setup::disk_watch::{DiskWatch, SilentDisk};
 use crate::engine::store::setup::environment::Environment;
@@ -87,7 +88,7 @@ impl Engine {
         Ok(())
     }
 
-    /// What is stored now: all that was acknowledged before, each span once.
+    /// What queries see now: all that was acknowledged before and is not in the bin, each span once.
     pub fn view(&self) -> View {
         let mut view = self.inner.heads.view();
         view.keep_from(self.inner.retention_floor.first_day());
@@ -124,18 +125,18 @@ impl Engine {
         self.inner.day.today()
     }
 
-    /// The first day that is kept now.
+    /// The first day that is shown now.
     pub fn first_day_kept(&self) -> u32 {
         self.inner.window().first_day
     }
 
     /// The first day that a store which is alone would keep with another retention, in seconds.
     pub fn first_day_kept_for(&self, seconds: u64) -> u32 {
-        let period = Duration::from_secs(seconds);
-        Window::around(self.inner.now(), period, Duration::ZERO).first_day
+        let by_age = self.inner.window_of(Duration::from_secs(seconds)).first_day;
+        by_age.max(self.inner.own_bin.lock().record.first_with_room)
     }
 
-    /// An operator has a store that is alone keep spans for so many seconds. What is too old then is deleted at once.
+    /// An operator has a store that is alone keep spans for so many seconds. What is too old then goes into the bin.
     ///
     /// # Errors
     /// When it cannot be written down: then all stays as it was.
@@ -253,6 +254,7 @@ impl Engine {
             days: u32::try_from(stats.partitions).unwrap_or(u32::MAX),
             damaged: self.unreadable_parts(),
             is_read_only: stats.read_only,
+            bin: self.inner.bin_figures(),
         }
     }
 

@@ -54,9 +54,11 @@ fn open_directory(
     let is_damaged = inner.replay().map_err(hopeless)?;
     let may_lack_spans = opened.is_lacking || is_damaged;
     inner.counters.log_losses.add(u64::from(may_lack_spans));
+    inner.recall_erasures()?;
     inner.recall_day()?;
     inner.recall_limits()?;
     inner.recall_retention()?;
+    inner.recall_bin()?;
     if is_damaged {
         inner.renew_log()?;
     }

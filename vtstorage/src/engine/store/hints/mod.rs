@@ -5,6 +5,7 @@
 //! A hint takes its room in the ledger before it is written, and gives it back if that fails: together, hints never take
 //! more than they may. The ledger's lock is not held while the disk is written.
 
+mod erase;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -123,7 +124,13 @@ impl StoreInner {
     /// Gives a ticket to wait for the sync.
     fn put_hint(&self, target: NodeId, number: u64, entry: Entry, write: &ReplicaWrite) -> Result<u64, StorageError> {
         self.ensure_open()?;
-        let (key, record) = (keys::hint(target, number), record::to_bytes(write)?);
+        // Held until it is written: see `Erasures::doors`.
+        let doors = self.erasures.doors.read();
+        let rest = self.sift_write(write, &doors)?;
+        let (key, record) = (
+            keys::hint(target, number),
+            record::to_bytes(rest.as_ref().unwrap_or(write))?,
+        );
         let mut batch = WriteBatch::with_capacity_bytes(record.len() + 128);
         batch.put_cf(&self.rocks.family(families::HINTS)?, key, record);
         let index = keys::hint_entry(entry.bytes, entry.received);
@@ -180,7 +187,9 @@ impl StoreInner {
             batch.delete_cf(&hints, key);
             batch.delete_cf(&index, key);
         }
+        let replacing = self.hints.replacing.lock();
         self.rocks.write(batch)?;
+        drop(replacing);
         self.counters.delivered_hints.add(numbers.len() as u64);
         let removed = self.hints.ledger.lock().remove(target, numbers);
         let dead = self.hints.dead.fetch_add(removed, Ordering::Relaxed) + removed;

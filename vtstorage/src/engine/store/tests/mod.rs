@@ -1,7 +1,9 @@
 //! The store as a whole, in temporary directories.
 
+mod bin;
 mod checkpoints;
 mod crash;
+mod erasure;
 mod full_disk;
 mod limits;
 mod logs;
@@ -9,6 +11,7 @@ mod merges;
 mod partitions;
 mod repeats;
 mod replicas;
+mod world;
 
 use crate::engine::store::engine::Engine;
 use crate::engine::store::testing::*;

@@ -1,5 +1,5 @@
 //! What happens to spans after they are acknowledged: heads become blocks (`flush`), blocks are joined (`merge`), replaced
-//! without some rows (`discard`) or dropped with their day (`retention`).
+//! without some rows (`discard`) or dropped with their day (`retention`), which has been in the `bin` before.
 //!
 //! # Order of writes
 //! The chunks of a block are written first, and nothing refers to them. One commit then writes headers and index entries,
@@ -11,9 +11,11 @@
 //! Whoever changes which blocks there are holds `commit` from the copy of the list of blocks until queries see the changed
 //! copy. Reading and encoding go on without it, as they take most of the time.
 
+mod bin;
 mod blocks;
 mod day;
 pub(super) mod discard;
+mod erase;
 mod flush;
 pub(super) mod gauges;
 mod limits;

@@ -30,6 +30,8 @@ struct Origin {
     known: usize,
     /// Which of its rows the batch has
     rows: Range<u32>,
+    /// Where it has only these of them, ascending
+    picked: Option<Vec<u32>>,
 }
 
 impl Origin {
@@ -40,6 +42,12 @@ impl Origin {
 
     /// Some of its rows as rows of the batch.
     fn of_batch(&self, rows: &RowSet) -> Option<RowSet> {
+        if let Some(picked) = &self.picked {
+            let mut own = RowSet::empty(picked.len() as u32);
+            let within = (0..).zip(picked).filter(|(_, row)| rows.contains(**row));
+            within.for_each(|(place, _)| own.insert(place));
+            return Some(own).filter(|own| !own.is_empty());
+        }
         let mut own = RowSet::empty(self.rows.len() as u32);
         let within = rows.iter().filter(|row| self.rows.contains(row));
         within.for_each(|row| own.insert(row - self.rows.start));
@@ -66,11 +74,38 @@ impl Sources {
         Ok(traces)
     }
 
+    /// Adds what takes the place of some `rows` of a block, which were dropped: a row of the batch for each. It is superseded if they
+    /// are.
+    pub(super) fn add_changed(
+        &mut self,
+        block: &StoredBlock,
+        rows: Vec<u32>,
+        batch: SpanBatch,
+    ) -> Result<(), StorageError> {
+        if batch.rows.len() != rows.len() {
+            return Err(StorageError::corrupt(
+                "batch",
+                "spans were lost while they were changed",
+            ));
+        }
+        let origin = Origin {
+            superseded: block.superseded.clone(),
+            known: block.superseded.len(),
+            rows: 0..block.summary.rows,
+            picked: Some(rows),
+        };
+        self.left_out.push(origin.superseded_rows());
+        self.batches.push(batch.into());
+        self.lineage.0.push(origin);
+        Ok(())
+    }
+
     fn add(&mut self, batch: Arc<SpanBatch>, superseded: &Arc<SupersededRows>, first: u32, dropped: Option<&RowSet>) {
         let origin = Origin {
             superseded: superseded.clone(),
             known: superseded.len(),
             rows: first..first + batch.rows.len() as u32,
+            picked: None,
         };
         let left_out = [origin.superseded_rows(), dropped.and_then(|rows| origin.of_batch(rows))];
         self.left_out

@@ -12,10 +12,12 @@ use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::setup::failpoint::Failpoint;
 use common::contract::{BatchWrite, WriteError};
+use common::erasure::Doors;
 use common::ids::{Epoch, RequestId};
 use common::span::repeats::Sameness;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -169,16 +171,10 @@ impl StoreInner {
             received: now,
         };
         let record = self.packer.pack(&header, &decoded.batch)?;
-        Ok(Some(self.log_record(
-            decoded,
-            &record,
-            now,
-            ticket,
-            Sameness::WithParts,
-        )?))
+        Ok(self.log_record(decoded, &record, now, ticket, Sameness::WithParts)?)
     }
 
-    /// Logs a batch, as this record, and makes it visible.
+    /// Logs a batch, as this record, and makes it visible: without what is erased. `None` where nothing else is in it.
     pub(super) fn log_record(
         &self,
         batch: HeadBatch,
@@ -186,28 +182,39 @@ impl StoreInner {
         now: UnixNanos,
         ticket: &Ticket,
         sameness: Sameness,
-    ) -> Result<Logged, StorageError> {
+    ) -> Result<Option<Logged>, StorageError> {
+        // Held until the batch is in a head: see `Erasures::doors`.
+        let doors = self.erasures.doors.read();
+        let (batch, record) = match self.sift(&batch.batch, &doors)? {
+            None => (batch, Cow::Borrowed(record)),
+            Some(rest) if rest.rows.is_empty() => return Ok(None),
+            // The record has all that came.
+            Some(rest) => {
+                let record = self.pack_own(&rest, now)?;
+                (HeadBatch::new(rest), Cow::Owned(record))
+            }
+        };
         self.hit(Failpoint::BeforeWal)?;
         let bucket = ticket.bucket(now);
-        let log = |sequence| self.put(sequence, record, bucket, ticket);
-        let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), now);
+        let log = |sequence| self.put(sequence, &record, bucket, ticket);
+        let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), &doors, now);
         let appended = self.heads.append(batch, record.len() as u64, log, settle)?;
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        Ok(Logged {
+        Ok(Some(Logged {
             bucket,
             ticket: self.syncer.written(),
-        })
+        }))
     }
 
     /// Logs joined spans before their records are superseded: a flush or a merge may drop these at once, and a replay could not join
     /// them again. Where the log fails, all records stay in sight; the batch is logged, and its sender must not be told otherwise.
-    fn logged(&self, mut settled: Settled, now: UnixNanos) -> Settled {
+    fn logged(&self, mut settled: Settled, doors: &Doors, now: UnixNanos) -> Settled {
         match settled
             .joined
-            .as_ref()
-            .map(|joined| self.put_joined(&joined.batch, now))
+            .as_mut()
+            .map(|joined| self.put_joined(joined, doors, now))
         {
             None => {}
             Some(Ok(bytes)) => settled.wal_bytes = bytes,
@@ -220,15 +227,24 @@ impl StoreInner {
         settled
     }
 
-    /// Gives the bytes of the record.
-    fn put_joined(&self, joined: &SpanBatch, now: UnixNanos) -> Result<u64, StorageError> {
+    /// The record of a batch that no client has sent like this.
+    fn pack_own(&self, batch: &SpanBatch, now: UnixNanos) -> Result<Vec<u8>, StorageError> {
         let header = WalHeader {
-            tenant: joined.tenant,
-            epoch: joined.epoch,
+            tenant: batch.tenant,
+            epoch: batch.epoch,
             request: RequestId::default(),
             received: now,
         };
-        let record = self.packer.pack(&header, joined)?;
+        self.packer.pack(&header, batch)
+    }
+
+    /// Gives the bytes of the record.
+    fn put_joined(&self, joined: &mut HeadBatch, doors: &Doors, now: UnixNanos) -> Result<u64, StorageError> {
+        // They have what their stored records had, and an erasure may not have come to those yet.
+        if let Some(rest) = self.sift(&joined.batch, doors)? {
+            *joined = HeadBatch::new(rest);
+        }
+        let record = self.pack_own(&joined.batch, now)?;
         let (mut batch, key) = (WriteBatch::default(), keys::sequence(self.heads.next_sequence()));
         batch.put_cf(&self.rocks.family(families::WAL)?, key, &record);
         self.rocks.write(batch)?;

@@ -10,5 +10,7 @@
 mod append;
 mod cut;
 mod replica;
+mod sift;
 
 pub(crate) use cut::part_of;
+pub(super) use sift::Sifted;

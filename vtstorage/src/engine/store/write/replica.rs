@@ -28,10 +28,11 @@ struct Taken {
 }
 
 impl StoreInner {
-    /// The spans of a write.
+    /// The spans of a write that would be stored: not what is erased.
     pub(crate) fn decoded(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
         let decode = |otlp: &[u8]| self.decode(write.tenant, write.epoch, otlp);
-        self.unpacked(write, decode)?.map_err(invalid)
+        let batch = self.unpacked(write, decode)?.map_err(invalid)?;
+        Ok(self.sift(&batch, &self.erasures.doors())?.unwrap_or(batch))
     }
 
     /// Stores what of a message is not stored yet. `slots` is the cluster's number of them.
@@ -97,13 +98,7 @@ impl StoreInner {
         if !self.is_kept(&taken.batch, now)? {
             return Ok(None);
         }
-        Ok(Some(self.log_record(
-            taken.batch,
-            &taken.record,
-            now,
-            ticket,
-            sameness,
-        )?))
+        Ok(self.log_record(taken.batch, &taken.record, now, ticket, sameness)?)
     }
 
     fn unpacked<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {
@@ -164,7 +159,8 @@ impl StoreInner {
     }
 
     /// Whether there are spans to store. Those that have grown too old on their way are not refused: nobody could do
-    /// anything about it. A flush leaves them out; here it is decided for batches that have no others.
+    /// anything about it. A flush leaves them out; here it is decided for batches that have no others. Spans of
+    /// days in the bin are stored: they come as hints, moves and repairs, and are missed when those days are brought back.
     ///
     /// # Errors
     /// Where they are too old by the cluster's day, and not by this machine's clock: one of the two is wrong, and it may be the
@@ -181,8 +177,11 @@ impl StoreInner {
                 Date(newest)
             )));
         }
-        self.counters.expired_rows.add(batch.batch.rows.len() as u64);
-        Ok(false)
+        let is_binned = newest >= self.retention_floor.gone_before();
+        if !is_binned {
+            self.counters.expired_rows.add(batch.batch.rows.len() as u64);
+        }
+        Ok(is_binned)
     }
 }
 
