@@ -230,7 +230,7 @@ test('a column that is there is not added again', async () => {
 });
 
 test('where nothing was before, nothing is said to be as before', async () => {
-  const page = await browser.page('?range=3h');
+  const page = await browser.page('?from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z');
   await page.getByRole('region', { name: 'Standing out' }).getByText('Nothing to compare').waitFor();
 });
 
@@ -323,7 +323,7 @@ test('what is drawn on the durations is selected, and typed the same', async () 
   await page.waitForURL(/select=.*tab=differs/);
   await page.locator('.differs tbody tr').first().waitFor();
   await page.getByRole('button', { name: 'Clear the selection' }).click();
-  await page.getByRole('button', { name: 'by time and duration' }).click();
+  await page.getByRole('button', { name: 'a range …' }).click();
   await page.getByRole('textbox', { name: 'Shortest' }).fill('1s');
   await page.keyboard.press('Enter');
   await page.waitForURL(/select=[^&]*,1s\.\./);
@@ -402,7 +402,7 @@ test('Go to opens the service that was typed, also before the services are known
 const STATES = [
   ['a query that needs too much', { status: 422, body: 'needs more memory than 1 GiB' }, /more memory[\s\S]*Half the time range/],
   ['a query that takes too long', { status: 503, body: 'took longer than 30 s' }, /took longer[\s\S]*Half the time range/],
-  ['a right that is missing', { status: 403, body: 'the user has no right to select' }, /no right to select/],
+  ['a right that is missing', { status: 403, body: 'the user has no right to select' }, /may not read spans/],
   ['storage that cannot be reached', { status: 502, body: 's3:10491 cannot be reached' }, /s3:10491[\s\S]*Show what there is/],
   ['a server that is busy', { status: 429, body: 'too many', headers: { 'Retry-After': '9' } }, /Trying again in 9 s/],
 ];

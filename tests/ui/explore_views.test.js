@@ -3,11 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PER_DECADE, axis, bucketFrom, durations, quantile } from '../../vtselect/ui/explore/course.js';
-import { gather } from '../../vtselect/ui/explore/errors.js';
 import { readSelection, writeSelection } from '../../vtselect/ui/explore/question.js';
-import { compare } from '../../vtselect/ui/explore/standing_out.js';
-import { graph } from '../../vtselect/ui/map/graph.js';
-import { layout } from '../../vtselect/ui/map/layout.js';
+import { lookedAt } from '../../vtselect/ui/explore/standing_out.js';
 
 test('rows of durations span what there is, and their numbers add up', () => {
   const found = axis(9_800_000, 4_900_000_000);
@@ -42,83 +39,11 @@ test('a selection survives the address', () => {
   assert.equal(readSelection('nonsense'), null);
 });
 
-test('what changed most stands out, and noise does not', () => {
-  const usual = { service: 'shop', name: 'a', total: 1000, failed: 0, p95: 1e8 };
-  const { changed, compared } = compare(
-    [
-      { ...usual, failed: 120 },
-      { ...usual, name: 'b', p95: 2e9 },
-      { ...usual, name: 'c', failed: 3, p95: 1.2e8 },
-      { ...usual, name: 'new', failed: 500 },
-    ],
-    [usual, { ...usual, name: 'b' }, { ...usual, name: 'c' }],
-  );
-  assert.deepEqual(
-    changed.map((one) => one.now.name),
-    ['a', 'b'],
-  );
-  assert.equal(compared, 3);
-});
-
-test('errors of several steps of time are one kind', () => {
-  const row = (/** @type {string} */ time, /** @type {string} */ hits) => ({
-    _time: time,
-    'resource_attr:service.name': 'shop',
-    name: 'a',
-    status_message: 'no',
-    hits,
-    first: time,
-    last: time,
-    example: `{"trace_id":"${time}","span_id":"1"}`,
-  });
-  const [kind, ...others] = gather([row('2026-01-31T14:02:00Z', '5'), row('2026-01-31T14:01:00Z', '2')]);
-  assert.deepEqual(others, []);
-  assert.deepEqual(
-    [kind?.hits, kind?.first, kind?.last, kind?.example.trace_id],
-    [7, '2026-01-31T14:01:00Z', '2026-01-31T14:02:00Z', '2026-01-31T14:02:00Z'],
-  );
-});
-
-/** @param {string} caller @param {string} callee @param {number} [calls] */
-const call = (caller, callee, calls = 100) => ({
-  caller,
-  callee,
-  connection: /** @type {const} */ ('direct'),
-  calls,
-  failed: 0,
-  p50: 1,
-  p95: 1,
-  before: 0,
-});
-
-test('callers stand on the left, callees on the right, and those that are both on both sides', () => {
-  const found = graph([call('web', 'shop'), call('shop', 'cart'), call('cart', 'web'), call('cart', 'orders')], 'shop', {
-    callers: 1,
-    callees: 2,
-  });
-  const level = Object.fromEntries([...found.nodes.values()].map((node) => [node.id, node.level]));
-  assert.deepEqual(level, { shop: 0, cart: 1, web: 2, orders: 2, '< web': -1 });
-});
-
-test('calls in a circle do not keep the map from being drawn', () => {
-  const found = graph([call('a', 'b'), call('b', 'c'), call('c', 'a', 1)], '', { callers: 1, callees: 1 });
-  assert.deepEqual(
-    found.back.map((one) => `${one.caller}${one.callee}`),
-    ['ca'],
-  );
-  const { lines, levels } = layout(found, 500);
-  assert.equal(levels, 3);
-  assert.ok(lines.every((line) => line.from.x < line.to.x));
-});
-
-test('a map has at most 60 boxes', () => {
-  const calls = Array.from({ length: 100 }, (_, at) => call('shop', `service-${at}`, 1000 - at));
-  const { nodes, edges } = graph(calls, 'shop', { callers: 1, callees: 1 });
-  assert.ok(nodes.size <= 60);
-  const more = [...nodes.values()].find((node) => node.joined.length > 0);
-  assert.equal((more?.joined.length ?? 0) + nodes.size - 2, 100);
-  assert.equal(
-    edges.reduce((sum, edge) => sum + edge.call.calls, 0),
-    calls.reduce((sum, one) => sum + one.calls, 0),
-  );
+test('where nothing stands out, no more is said to be fine than was looked at', () => {
+  const range = { from: 0n, to: 3_600_000_000_000n };
+  const found = { findings: [], more: 0, from: '0', judged: 8, unknown: 0, lacks_waits: false, isAll: true, partial: false };
+  assert.match(lookedAt(found, range), /^Nothing has become much slower or fails more: 8 operations since [\d:]+\.$/);
+  assert.match(lookedAt({ ...found, isAll: false }, range), /^Nothing so far/);
+  assert.match(lookedAt({ ...found, unknown: 2, lacks_waits: true }, range), /Not judged: 2 operations .* Not judged: waits in queues/);
+  assert.match(lookedAt({ ...found, judged: 0 }, range), /^Nothing to compare/);
 });

@@ -67,7 +67,7 @@ test('a query whose pipes leave no row says so', async () => {
 
 test('traces that are too large to be read together are not said to be missing', async () => {
   const page = await browser.page(`?q=trace_id:=${PLANTED.large}&of=spans&tab=time&range=24h`);
-  await page.getByText('1 trace with more than 20,000 spans').waitFor();
+  await page.getByText('1 trace too large to be read with others').waitFor();
   await page.locator('.view').getByRole('button', { name: 'Traces' }).click();
   await page.locator('.traces tbody a').first().click();
   await page.waitForURL(new RegExp(`/trace/${PLANTED.large}`));

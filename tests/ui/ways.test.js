@@ -104,7 +104,7 @@ test('is the new version fine: versions side by side', async () => {
 test('nothing known: what stands out is on the first page, and tells its cause', async () => {
   const page = await browser.page('');
   const by = clicks();
-  await by.click(page.getByRole('region', { name: 'Standing out' }).getByRole('link', { name: /checkout/ }));
+  await by.click(page.getByRole('region', { name: 'Standing out' }).getByRole('link', { name: /^checkout/ }));
   const first = firstValue(page);
   await first.waitFor();
   assert.match(await first.innerText(), FAILING_VERSION);

@@ -193,7 +193,7 @@ impl FieldDifferences {
     }
 }
 
-fn owned(value: KeyValue<'_>) -> AttrValue {
+pub(crate) fn owned(value: KeyValue<'_>) -> AttrValue {
     match value {
         KeyValue::Nothing => AttrValue::Empty,
         KeyValue::Int(number) => number.into(),

@@ -17,6 +17,7 @@ pub mod windows;
 pub use admission::Turn;
 pub(crate) use failure::{Failure, FailureForm, PlainText};
 pub use language::Language;
+pub(crate) use messages::ending_with_zeros;
 use partial::asked_for_partial;
 pub use partial::{AllowPartial, AnswerKind};
 pub use runner::{QueryAnswer, QueryRequest, QueryRunner};

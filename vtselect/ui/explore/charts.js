@@ -14,6 +14,7 @@ import { KINDS, slowFrom, writeSelection } from './question.js';
 /** @typedef {import('./question.js').Question} Question */
 /** @typedef {import('./question.js').Selection} Selection */
 /** @typedef {{ asked: Question, course: Course, from: number, length: number, low: number, high: number, size: number }} View Times in milliseconds, durations in buckets */
+/** @typedef {{ upper: HTMLElement, lower: HTMLElement, tools: HTMLElement }} Beside Marks on both charts, and what stands between them */
 
 const SHADES = 9;
 
@@ -33,11 +34,13 @@ export function drawRequests(body, asked, found) {
   fill(body, requests(viewOf(asked, found)));
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {Course} found */
-export function drawCharts(body, asked, found) {
+/** @param {HTMLElement} body @param {Question} asked @param {Course} found @param {Beside} beside */
+export function drawCharts(body, asked, found, { upper, lower, tools }) {
   const view = viewOf(asked, found);
-  const durations = heat(view);
-  fill(body, requests(view), durations);
+  const [numbers, durations] = [requests(view), heat(view)];
+  numbers.append(upper);
+  durations.append(lower);
+  fill(body, numbers, tools, durations);
   if (asked.select?.kind === 'slowest') {
     slowFrom(asked).then(
       (least) => fill(durations.cells, cells(view, { kind: 'area', from: asked.range.from, to: asked.range.to, least, most: Infinity })),
@@ -79,7 +82,7 @@ function requests(view) {
     rule(1),
     svg(
       'svg',
-      { viewBox: '0 0 1000 1000', preserveAspectRatio: 'none' },
+      { viewBox: '0 0 1000 1000', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
       svg('path', { class: 'all', d: bars((one) => [0, one.all - one.failed]) }),
       svg('path', { class: 'bad', d: bars((one) => [one.all - one.failed, one.all]) }),
     ),
@@ -106,7 +109,11 @@ function requests(view) {
 
 /** @param {View} view */
 function heat(view) {
-  const drawn = svg('svg', { viewBox: `0 0 1000 ${view.high - view.low}`, preserveAspectRatio: 'none' }, cells(view, view.asked.select));
+  const drawn = svg(
+    'svg',
+    { viewBox: `0 0 1000 ${view.high - view.low}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+    cells(view, view.asked.select),
+  );
   const decades = [];
   for (let at = Math.ceil(view.low / PER_DECADE); at * PER_DECADE <= view.high; at++) decades.push(at);
   const wide = window.innerWidth < 760 ? 4 : 9;
@@ -203,7 +210,7 @@ function frameOf(view) {
   return make(
     'div',
     {
-      class: `drawn ${left > 0.6 ? 'to-left' : ''} ${high < 0.1 ? 'inside' : ''}`,
+      class: `drawn ${left > 0.6 ? 'to-left' : ''} ${high >= 0.1 ? '' : low < 0.8 ? 'below' : 'inside'}`,
       style: { left: percent(left), width: percent(right - left), top: percent(high), height: percent(low - high) },
     },
     make(

@@ -15,6 +15,7 @@ import { write } from '../filter/parse.js';
 import { copyQuery } from '../shared/copy_query.js';
 import { table } from '../shared/table.js';
 import { times } from '../shared/time.js';
+import { drawElsewhere, elsewhere } from './elsewhere.js';
 import { facts } from './facts.js';
 import { nothing } from './nothing.js';
 import { KINDS, selected, writeSelection } from './question.js';
@@ -23,21 +24,29 @@ import { KINDS, selected, writeSelection } from './question.js';
 /** @typedef {import('./question.js').Selection} Selection */
 /** @typedef {import('./types.js').Differences} Differences */
 /** @typedef {import('./types.js').DifferingField} Field */
-/** @typedef {Differences & { select: Selection, perKind: boolean, chosen: boolean, partial: boolean }} Found `chosen`: nobody selected, so the page did */
+/** @typedef {Differences & { select: Selection, perKind: boolean, chosen: boolean, params: import('../shared/api.js').Params, partial: boolean }} Found `chosen`: nobody selected, so the page did */
 
 /** Under so many, a share says little. */
 const FEW = 20;
 const SHOWN = 40;
+/** So many values of a field that are nearly all of the selection are shown together: three customers, say. */
+const TOGETHER = 3;
 
 /** @param {HTMLElement} root @param {AbortSignal} signal @returns {(asked: Question) => void} */
 export function tab(root, signal) {
-  const part = new Part(root, signal);
+  const [part, others] = [new Part(make('div', {}), signal), new Part(make('div', {}), signal)];
+  fill(root, make('div', { class: 'differs-both' }, part.element, others.element));
   walkRows(part.element, 'tr:not([hidden]) > .acts > :first-child', signal);
-  return (asked) =>
+  return (asked) => {
+    others.clear();
     void part.show(
       (stop) => read(asked, stop),
-      (found, body) => draw(body, asked, found, signal),
+      (found, body) => {
+        draw(body, asked, found, signal);
+        if (found.selected > 0) void others.show((stop) => elsewhere(found.params, stop), drawElsewhere);
+      },
     );
+  };
 }
 
 /** Failures where there are some, else the slowest. @param {Question} asked @param {AbortSignal} signal @returns {Promise<Selection>} */
@@ -52,12 +61,9 @@ async function read(asked, signal) {
   // Of what is slow, that which is not always so: else the answer to "why slow" is the operation that always is.
   const perKind = get('kind') ? get('kind') === 'own' : select.kind === 'slowest';
   const selection = await selected(asked, select);
-  const { value, partial } = await json(
-    'logsql/differences',
-    { query: asked.filter, selection, per: perKind ? [SERVICE, 'name'] : [], ...times(asked.range) },
-    { signal, post: true },
-  );
-  return { ...value, select, perKind, chosen: !asked.select, partial };
+  const params = { query: asked.filter, selection, per: perKind ? [SERVICE, 'name'] : [], ...times(asked.range) };
+  const { value, partial } = await json('logsql/differences', { ...params, few: 1 }, { signal, post: true });
+  return { ...value, select, perKind, chosen: !asked.select, params, partial };
 }
 
 /** Fields that made the selection differ by themselves. @param {string} field @param {Selection} select */
@@ -180,13 +186,26 @@ function kindSwitch(found) {
   );
 }
 
-/** The value that differs most; a click shows the others. @param {Field} field @param {Found} found */
+/** How many of a field's first values share the selection, if a few do; else one. @param {Field} field @param {Found} found */
+function sharing(field, found) {
+  const some = field.top.slice(0, TOGETHER).filter((value) => value.difference > 0);
+  let [selected, rest] = [0, 0];
+  const last = some.findIndex((value) => {
+    selected += value.selected / found.selected;
+    rest += value.rest / Math.max(found.rest, 1);
+    return selected > 0.9 && rest < 0.5;
+  });
+  return Math.max(last, 0) + 1;
+}
+
+/** The values that differ most; a click shows the others. @param {Field} field @param {Found} found */
 function group(field, found) {
   const [first, ...others] = field.top;
   if (!first) return null;
-  const more = others.map((value) => row(field, value, found, null));
+  const rows = others.map((value) => row(field, value, found, null));
+  const more = rows.slice(sharing(field, found) - 1);
   for (const one of more) one.hidden = true;
-  const toggle = others.length
+  const toggle = more.length
     ? make(
         'button',
         {
@@ -203,7 +222,7 @@ function group(field, found) {
         label(field.name),
       )
     : make('span', { class: 'lonely' }, label(field.name));
-  return make('tbody', { class: isEffect(field, found.select) ? 'effect' : '' }, row(field, first, found, toggle), more);
+  return make('tbody', { class: isEffect(field, found.select) ? 'effect' : '' }, row(field, first, found, toggle), rows);
 }
 
 /** @param {Field} field @param {Field['top'][number]} value @param {Found} found @param {HTMLElement | null} name */

@@ -67,8 +67,13 @@ export function selectLine(asked) {
   };
   const typed = make(
     'button',
-    { type: 'button', class: 'explain', 'aria-pressed': String(asked.select?.kind === 'area'), title: 'Or draw on the durations below' },
-    'by time and duration',
+    {
+      type: 'button',
+      class: 'explain',
+      'aria-pressed': String(asked.select?.kind === 'area'),
+      title: 'Of times and durations; or draw on the durations below',
+    },
+    'a range …',
   );
   return [
     make('span', { class: 'second' }, 'Explain'),

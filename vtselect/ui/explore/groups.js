@@ -2,9 +2,9 @@
 
 import { rows } from '../shared/api.js';
 import { change, get, listed, several } from '../shared/address.js';
-import { course as drawCourse, timeStep } from '../shared/chart.js';
+import { course as drawCourse, durationCourse, timeStep } from '../shared/chart.js';
 import { place } from '../shared/colour.js';
-import { coursesOf, keyOf } from '../shared/courses.js';
+import { OF_STEPS, coursesOf, keyOf } from '../shared/courses.js';
 import { fill, icon, make } from '../shared/dom.js';
 import { count, counted, duration, rate, share, writeDuration } from '../shared/format.js';
 import { SERVICE, quote } from '../shared/logsql.js';
@@ -23,6 +23,7 @@ import { narrowed } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
 /** @typedef {Record<string, string>} Row */
+/** @typedef {import('../shared/courses.js').Step} Step */
 
 const MOST = 200;
 const STEPS = 30;
@@ -50,14 +51,14 @@ const fieldsBy = () => several(get('by') || `${SERVICE},name`).slice(0, 2);
 /** @param {Question} asked */
 async function groupQuery(asked) {
   const by = fieldsBy().map(quote).join(', ');
-  return `${await narrowed(asked)} | stats by (${by}) count() total, count() if (status_code:=2) failed, quantile(0.5, duration) p50, quantile(0.95, duration) p95 | sort by (total desc) limit ${MOST}`;
+  return `${await narrowed(asked)} | stats by (${by}) ${OF_STEPS} | sort by (total desc) limit ${MOST}`;
 }
 
 /** @param {Question} asked @param {AbortSignal} signal */
 async function grouped(asked, signal) {
   const step = timeStep(toMs(asked.range.to) - toMs(asked.range.from), STEPS);
   const fields = fieldsBy();
-  const steps = `${await narrowed(asked)} | stats by (_time:${writeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) count() total, count() if (status_code:=2) failed | limit 20000`;
+  const steps = `${await narrowed(asked)} | stats by (_time:${writeDuration(step * 1e6)}, ${fields.map(quote).join(', ')}) ${OF_STEPS} | limit 20000`;
   const [groups, courses] = await Promise.all([
     rows(await groupQuery(asked), times(asked.range), { signal }),
     rows(steps, times(asked.range), { signal }),
@@ -65,7 +66,7 @@ async function grouped(asked, signal) {
   return { groups: groups.rows, courses: coursesOf(courses.rows, fields, step, asked.range), partial: groups.partial };
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {{ groups: Row[], courses: Map<string, { all: number, failed: number }[]> }} found @param {AbortSignal} signal */
+/** @param {HTMLElement} body @param {Question} asked @param {{ groups: Row[], courses: Map<string, Step[]> }} found @param {AbortSignal} signal */
 function drawGroups(body, asked, { groups, courses }, signal) {
   const fields = fieldsBy();
   const within = () => ({ query: asked.filter, range: asked.range });
@@ -101,14 +102,20 @@ function drawGroups(body, asked, { groups, courses }, signal) {
       { class: 'scroll' },
       table(
         'groups',
-        [...fields.map(label), ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'), ['Over time', 'course-cell'], ''],
+        [
+          ...fields.map(label),
+          ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'),
+          ['Count over time', 'course-cell'],
+          ['Durations', 'course-cell'],
+          '',
+        ],
         groups.map((row) => groupRow(row, fields, asked, courses.get(keyOf(row, fields)) ?? [])),
       ),
     ),
   );
 }
 
-/** @param {Row} row @param {string[]} fields @param {Question} asked @param {{ all: number, failed: number }[]} steps */
+/** @param {Row} row @param {string[]} fields @param {Question} asked @param {Step[]} steps */
 function groupRow(row, fields, asked, steps) {
   const [total, failed] = [Number(row.total), Number(row.failed)];
   const keep = () => {
@@ -131,6 +138,7 @@ function groupRow(row, fields, asked, steps) {
     make('td', { class: 'n' }, duration(row.p50 ?? '')),
     make('td', { class: 'n' }, duration(row.p95 ?? '')),
     make('td', { class: 'course-cell' }, drawCourse(steps, `${count(total)} over time`)),
+    make('td', { class: 'course-cell' }, durationCourse(steps)),
     make('td', { class: 'acts' }, button('Keep only', keep, 'over')),
   );
 }

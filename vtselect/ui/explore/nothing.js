@@ -10,6 +10,7 @@ import { button, notice } from '../shared/notice.js';
 import { times } from '../shared/time.js';
 import { filter, setFilter } from '../filter/bar.js';
 import { join } from '../filter/parse.js';
+import { spoken } from '../filter/spoken.js';
 import { KINDS } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
@@ -50,14 +51,14 @@ async function explain(asked, signal) {
   const without = await Promise.all(
     parts.slice(0, 8).map((_, at) => number(all(join(parts.toSpliced(at, 1)) || '*', KINDS[asked.of].filter))),
   );
-  const helps = without.flatMap((spans, at) =>
-    spans > 0
+  const helps = parts.flatMap((part, at) =>
+    without[at]
       ? [
           make(
             'p',
             { class: 'row' },
-            button(`Without ${parts[at]?.text}`, () => setFilter(parts.toSpliced(at, 1))),
-            `there are ${counted(spans, one)}`,
+            button(`Without ${spoken(part)}`, () => setFilter(parts.toSpliced(at, 1))),
+            `there are ${counted(without[at], one)}`,
           ),
         ]
       : [],

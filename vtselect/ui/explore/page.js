@@ -15,9 +15,10 @@ import { queryBox } from '../filter/query_box.js';
 import { drawCharts, drawRequests } from './charts.js';
 import { copyQuery } from '../shared/copy_query.js';
 import { counts, course, courseQuery } from './course.js';
+import { erasing } from './erasing.js';
 import { facts, factsLine, selectLine } from './facts.js';
+import { Noticed } from './noticed.js';
 import { KINDS, question } from './question.js';
-import { drawStandingOut, standingOut } from './standing_out.js';
 import { wordWithField } from './words.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
@@ -38,11 +39,21 @@ export function open(root, { signal }) {
   const numbers = new Part(make('div', { class: 'facts-numbers' }), signal);
   const select = make('div', { class: 'facts-select small' });
   const charts = new Part(make('div', { class: 'charts' }), signal);
-  const standing = new Part(make('div', {}), signal);
+  const noticed = new Noticed(signal);
+  const beside = { ...noticed.marks, tools: chartTools() };
   const tabs = make('nav', { class: 'line tabs explore-tabs', 'aria-label': 'Views' });
   const view = make('section', { class: 'view' });
   const refused = make('pre', { class: 'refused mono', role: 'alert' });
-  fill(root, top, refused, make('div', { class: 'line facts' }, numbers.element, select), standing.element, charts.element, tabs, view);
+  fill(
+    root,
+    top,
+    refused,
+    make('div', { class: 'line facts' }, numbers.element, select),
+    noticed.cards.element,
+    charts.element,
+    tabs,
+    view,
+  );
   drawTop(top, signal);
   const showTab = tabShower(view, signal);
   /** @type {Record<string, string>} What each part shows now: it asks anew only where that changes */
@@ -66,31 +77,16 @@ export function open(root, { signal }) {
       () =>
         void (known = numbers.show(
           (stop) => checked(asked, stop, refused),
-          (found, body) => fill(body, factsLine(asked, found)),
+          (found, body) => {
+            fill(body, factsLine(asked, found));
+            // Empty charts would only stand in front of the reason.
+            charts.element.hidden = select.hidden = found.total === 0;
+          },
         )),
     );
-    ifChanged('select', [base, asked.select], () =>
-      fill(
-        select,
-        selectLine(asked),
-        button(
-          'Table',
-          () => last && void import('./course_table.js').then(({ showTable }) => last && showTable(question(), last.found)),
-          'quiet second',
-        ),
-        copyQuery(async () => ({ query: courseQuery(asked), asked })),
-      ),
-    );
-    drawCourse(charts, asked, ifChanged, base);
-    ifChanged('standing', [asked.range, asked.typed === '*'], () => {
-      if (asked.typed !== '*') return standing.clear();
-      // It has its place from the beginning, so that nothing jumps.
-      if (!standing.body.hasChildNodes()) drawStandingOut(standing.body, null);
-      return void standing.show(
-        (stop) => known.then(() => standingOut(asked, stop)),
-        (found, body) => drawStandingOut(body, found),
-      );
-    });
+    ifChanged('select', [base, asked.select], () => fill(select, selectLine(asked)));
+    drawCourse(charts, asked, ifChanged, base, beside);
+    ifChanged('noticed', [asked.range, asked.typed], () => noticed.show(asked, known));
     ifChanged('tabs', [location.search], () => drawTabs(tabs));
     ifChanged(
       'tab',
@@ -101,7 +97,7 @@ export function open(root, { signal }) {
   draw();
   watch(draw, signal);
   // A narrow window has room for fewer times below the charts.
-  const redraw = () => last && charts.body.hasChildNodes() && drawCharts(charts.body, question(), last.found);
+  const redraw = () => last && charts.body.hasChildNodes() && drawCharts(charts.body, question(), last.found, beside);
   matchMedia('(max-width: 760px)').addEventListener('change', redraw, { signal });
   bind(
     'Explore',
@@ -172,8 +168,22 @@ function titleOf(asked) {
 /** @type {{ key: string, found: import('./course.js').Course } | null} */
 let last = null;
 
-/** A selection is drawn on what is there; only another filter or time asks the server. @param {Part} charts @param {Question} asked @param {(part: string, what: unknown[], show: () => void) => void} ifChanged @param {unknown[]} base */
-function drawCourse(charts, asked, ifChanged, base) {
+/** The numbers of the charts, to read and to take along. */
+function chartTools() {
+  const showNumbers = async () => {
+    const { showTable } = await import('./course_table.js');
+    if (last) showTable(question(), last.found);
+  };
+  const query = async () => ({ query: courseQuery(question()), asked: question() });
+  return make('div', { class: 'chart-tools small' }, button('Table', showNumbers, 'quiet second'), copyQuery(query));
+}
+
+/**
+ * A selection is drawn on what is there; only another filter or time asks the server.
+ * @param {Part} charts @param {Question} asked @param {(part: string, what: unknown[], show: () => void) => void} ifChanged @param {unknown[]} base
+ * @param {import('./charts.js').Beside} beside
+ */
+function drawCourse(charts, asked, ifChanged, base, beside) {
   const key = keyOf(base);
   ifChanged('charts', [base, asked.select], () => {
     const known = last?.key === key && charts.body.hasChildNodes() ? last.found : null;
@@ -191,7 +201,7 @@ function drawCourse(charts, asked, ifChanged, base) {
       },
       (found, body) => {
         last = { key, found };
-        drawCharts(body, question(), found);
+        drawCharts(body, question(), found, beside);
       },
     );
   });
@@ -203,7 +213,7 @@ function drawTop(top, signal) {
     const asked = question();
     return { query: asked.filter, range: asked.range };
   };
-  const chips = filterBar({ within, hint: 'Filter by service, name or any field' }, signal);
+  const chips = filterBar({ within, hint: 'Filter by a word, service, name or any field' }, signal);
   const of = make('button', { type: 'button', class: 'quiet' });
   const asText = make('button', { type: 'button', class: 'quiet act', onclick: () => showText() }, 'As query');
   popup(
@@ -222,10 +232,11 @@ function drawTop(top, signal) {
       ),
     'What is counted',
   );
-  const showChips = () => fill(top, chips, of, asText);
+  const erase = erasing(signal);
+  const showChips = () => fill(top, chips, of, asText, erase);
   const showText = () => {
     const box = queryBox(within, showChips, signal);
-    fill(top, box, of);
+    fill(top, box, of, erase);
     box.querySelector('textarea')?.focus();
   };
   const name = () => fill(of, KINDS[question().of].name, icon('down'));

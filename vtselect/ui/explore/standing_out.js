@@ -1,93 +1,163 @@
-// Without a filter: the operations whose failures or durations changed most against the period before.
+// Without a filter: what is worse than usual, and since when. The server finds it; a card tells it.
 
 import { showAnswers } from '../shared/answers.js';
-import { rows } from '../shared/api.js';
+import { json } from '../shared/api.js';
 import { link } from '../shared/address.js';
 import { place } from '../shared/colour.js';
 import { fill, make } from '../shared/dom.js';
-import { duration, share } from '../shared/format.js';
-import { SERVICE, is } from '../shared/logsql.js';
-import { iso, times } from '../shared/time.js';
-import { KINDS } from './question.js';
+import { count, counted, duration, isolated, share } from '../shared/format.js';
+import { SERVICE, all, is } from '../shared/logsql.js';
+import { button } from '../shared/notice.js';
+import { day, minute, times } from '../shared/time.js';
+import { label } from '../filter/fields.js';
+import { writeSelection } from './question.js';
 
-/** @typedef {import('./question.js').Question} Question */
-/** @typedef {{ service: string, name: string, total: number, failed: number, p95: number }} Operation */
-/** @typedef {{ now: Operation, before: Operation, failures: number, durations: number }} Changed By which factors */
+/** @typedef {{ from: bigint, to: bigint }} Range */
+/** @typedef {import('./types.js').Finding} Finding */
+/** @typedef {import('./types.js').StandingOut & { isAll: boolean, partial: boolean }} Found `isAll`: no closer look follows */
 
-const LEAST_REQUESTS = 100;
-const LEAST_FACTOR = 1.5;
 const SHOWN = 5;
 
-/** @typedef {{ changed: Changed[], compared: number }} Comparison The largest change first; how many operations had enough requests at both times */
-
-/** @param {Question} asked @param {AbortSignal} signal @returns {Promise<Comparison & { partial: boolean }>} */
-export async function standingOut(asked, signal) {
-  const length = asked.range.to - asked.range.from;
-  const query = `${KINDS.requests.filter} | stats by ("${SERVICE}", name) count() total, count() if (status_code:=2) failed, quantile(0.95, duration) p95 | filter total:>=${LEAST_REQUESTS}`;
-  const [now, before] = await Promise.all([
-    rows(query, times(asked.range), { signal }),
-    rows(query, { start: iso(asked.range.from - length), end: iso(asked.range.from) }, { signal }),
-  ]);
-  return { ...compare(now.rows.map(read), before.rows.map(read)), partial: now.partial || before.partial };
+/** @param {Range} range @param {'first' | 'full'} depth @param {AbortSignal} signal @returns {Promise<Found>} */
+export async function standingOut(range, depth, signal) {
+  const { value, partial } = await json('logsql/findings', { query: '*', depth, ...times(range) }, { signal });
+  return { ...value, isAll: depth === 'full', partial };
 }
 
-/** @param {Record<string, string>} row @returns {Operation} */
-const read = (row) => ({
-  service: row[SERVICE] ?? '',
-  name: row.name ?? '',
-  total: Number(row.total),
-  failed: Number(row.failed),
-  p95: Number(row.p95),
-});
-
-/** @param {Operation[]} now @param {Operation[]} before @returns {Comparison} */
-export function compare(now, before) {
-  const known = new Map(before.map((one) => [JSON.stringify([one.service, one.name]), one]));
-  const compared = now.flatMap((one) => {
-    const old = known.get(JSON.stringify([one.service, one.name]));
-    if (!old) return [];
-    // Half a failure more on both sides: from none to one is no infinite change.
-    const part = (/** @type {Operation} */ of) => (of.failed + 0.5) / (of.total + 1);
-    const failures = one.failed >= 5 ? part(one) / part(old) : 1;
-    return [{ now: one, before: old, failures, durations: one.p95 / Math.max(old.p95, 1) }];
+/** Where findings begin and end, for the charts. @param {Found} found @returns {import('../shared/marks.js').Mark[]} */
+export function jumps({ findings }) {
+  return findings.flatMap(({ operation, symptom, since, until, sure }) => {
+    if (!sure || (symptom !== 'slower' && symptom !== 'failing')) return [];
+    const of = { service: operation.service, name: operation.name ?? '', version: '' };
+    const end = until ? [{ ...of, at: BigInt(until), kind: /** @type {const} */ ('recovered') }] : [];
+    return [{ ...of, at: BigInt(since), kind: symptom }, ...end];
   });
-  const most = (/** @type {Changed} */ one) => Math.max(one.failures, one.durations);
-  const changed = compared
-    .filter((one) => most(one) >= LEAST_FACTOR)
-    .sort((a, b) => most(b) - most(a))
-    .slice(0, SHOWN);
-  return { changed, compared: compared.length };
 }
 
-/** @param {HTMLElement} body @param {Comparison | null} found Nothing while the server is asked */
-export function drawStandingOut(body, found) {
-  const element = make('section', { class: 'answers', 'aria-label': 'Standing out' });
-  let nothing = 'No operation fails more or takes longer than before.';
-  if (!found) nothing = 'Comparing …';
-  else if (found.compared === 0) nothing = `Nothing to compare: no operation had ${LEAST_REQUESTS} requests both now and before.`;
-  showAnswers(
-    element,
-    { title: 'Standing out', against: 'against the time before', nothing: [nothing] },
-    (found?.changed ?? []).map(entry),
-  );
+/** @param {HTMLElement} body @param {Range} range @param {Found | null} found Nothing while the server is asked */
+export function drawStandingOut(body, range, found, shown = SHOWN) {
+  const focused = [...body.querySelectorAll('a')].find((card) => card === document.activeElement)?.href;
+  const element = make('section', { class: 'answers standing', 'aria-label': 'Standing out' });
+  const cards = (found?.findings ?? []).map((one) => card(one, range));
+  const nothing = [found ? lookedAt(found, range) : 'Comparing …'];
+  showAnswers(element, { title: 'Standing out', against: 'against what is usual', nothing }, cards.slice(0, shown));
+  const title = element.querySelector('.answers-title');
+  const [hidden, note] = [cards.length - shown, (/** @type {string} */ text) => title?.append(make('p', { class: 'second small' }, text))];
+  if (hidden > 0) title?.append(button(`${hidden} more`, () => drawStandingOut(body, range, found, cards.length), 'act small'));
+  else if (found?.more) note(`and ${count(found.more)} lesser ones`);
+  if (found && !found.isAll && cards.length > 0) note('Looking closer …');
   fill(body, element);
+  cards.find((card) => card.href === focused)?.focus();
 }
 
-/** @param {Changed} one */
-function entry({ now, before, failures, durations }) {
-  const isFailing = failures >= durations;
-  const href = link('', {
-    q: `${is(SERVICE, now.service)} ${is('name', now.name)}`,
-    select: isFailing ? 'failed' : 'slowest',
-    tab: 'differs',
-  });
-  const text = isFailing
-    ? [make('b', { class: 'failed' }, `${share(now.failed / now.total)} failed`), `, before ${share(before.failed / before.total)}`]
-    : [make('b', { class: 'warning' }, `95 % under ${duration(now.p95)}`), `, before ${duration(before.p95)}`];
+/** What is said where nothing stands out: no more than was looked at. @param {Found} found @param {Range} range */
+export function lookedAt({ judged, unknown, from, isAll, lacks_waits: lacksWaits }, range) {
+  if (judged === 0) return isAll ? 'Nothing to compare: no operation has had spans for long enough.' : 'Comparing …';
+  const among = `${counted(judged, 'operation')} since ${at(BigInt(from), range)}`;
+  if (!isAll) return `Nothing so far in ${among}. Looking at queues, repeated calls and single values …`;
+  return [
+    `Nothing has become much slower or fails more: ${among}.`,
+    unknown > 0 && `Not judged: ${counted(unknown, 'operation')} with too few spans.`,
+    lacksWaits && 'Not judged: waits in queues.',
+  ]
+    .filter(Boolean)
+    .join(' ');
+}
+
+/** With its day, if the range ends on another one. @param {bigint} moment @param {Range} range */
+const at = (moment, range) => (day(moment) === day(range.to) ? minute(moment) : `${day(moment).slice(5)} ${minute(moment)}`);
+
+/** @param {number} calls */
+const timesOf = (calls) => (Math.round(calls) === 1 ? 'once' : `${count(Math.round(calls))} times`);
+
+/** @type {Record<Finding['symptom'], { now: (value: number) => string, usual: (value: number) => string, of: string }>} */
+const WORDS = {
+  slower: { now: duration, usual: duration, of: 'calls' },
+  failing: { now: (part) => `${share(part)} fail`, usual: share, of: 'calls' },
+  repeated: { now: (calls) => `called ${timesOf(calls)}`, usual: timesOf, of: 'its callers' },
+  waiting: { now: (nanos) => `${duration(nanos)} in queue`, usual: duration, of: 'messages' },
+};
+
+/** @param {Finding} found @param {Range} range */
+function card(found, range) {
+  const { operation, symptom, until } = found;
+  const colour = until ? '' : symptom === 'failing' ? 'failed' : 'warning';
+  const lines = [extent(found, range), detail(found), values(found, short)].filter(Boolean);
+  const victims = found.victims.map(({ service, name }) => `${service} ${name ?? ''}`).join(', ');
+  const told = [`${operation.service} ${operation.name ?? ''}`, extent(found, range), detail(found), values(found, label)];
   return make(
     'a',
-    { class: 'answer', href },
-    make('span', { class: 'cut' }, make('span', { class: `mark s${place(now.service)}` }), now.service, ' ', make('b', {}, now.name)),
-    make('span', { class: 'cut' }, text),
+    { class: 'answer', href: target(found, range), title: [...told, victims && `Felt in ${victims}`].filter(Boolean).join('\n') },
+    make(
+      'span',
+      { class: 'cut' },
+      make('span', { class: `mark s${place(operation.service)}` }),
+      operation.service,
+      ' ',
+      make('b', {}, operation.name ?? ''),
+    ),
+    make(
+      'span',
+      { class: 'numbers' },
+      make('b', { class: colour }, WORDS[symptom].now(found.now)),
+      ' ',
+      make('span', {}, `usually ${WORDS[symptom].usual(found.usual)}`),
+    ),
+    lines.map((line, at) => make('span', { class: `cut small ${at ? '' : 'second'}` }, line)),
   );
+}
+
+/** When, how many, and who feels it. @param {Finding} found @param {Range} range */
+function extent({ since, until, symptom, affected, sure, victims, operation }, range) {
+  const others = new Set(victims.map((victim) => victim.service).filter((service) => service !== operation.service));
+  return [
+    until ? `${at(BigInt(since), range)} to ${at(BigInt(until), range)}, over` : `since ${at(BigInt(since), range)}`,
+    !sure && 'may be chance',
+    symptom === 'failing'
+      ? `${count(affected.hits)} of ${count(affected.all)}`
+      : `${share(affected.hits / affected.all)} of ${WORDS[symptom].of}`,
+    others.size > 0 && `felt in ${[...others].map(isolated).join(', ')}`,
+  ]
+    .filter(Boolean)
+    .join(' · ');
+}
+
+/** Whom it calls, how often, and what is said. @param {Finding} found */
+function detail({ peer, message, repeats, operation, symptom }) {
+  const isOwn = repeats?.operation.name === operation.name && repeats.operation.service === operation.service;
+  const again =
+    repeats && `${isOwn ? 'tried' : isolated(repeats.operation.name ?? '')} ${timesOf(repeats.now)}, usually ${timesOf(repeats.usual)}`;
+  return [peer && `${symptom === 'waiting' ? 'queue ' : ''}${isolated(peer)}`, again, message && isolated(message)]
+    .filter(Boolean)
+    .join(' · ');
+}
+
+/** The values that explain it. @param {Finding} found @param {(field: string, value: string) => string} name What a field is called */
+function values({ within, values: telling }, name) {
+  const only = within ? [{ field: within.field, values: [within.value] }] : [];
+  const told = [...only, ...telling].map(({ field, values }) =>
+    `${name(field, values[0] ?? '')} ${values.map(isolated).join(', ')}`.trim(),
+  );
+  return told.join(' · ');
+}
+
+/** The word of a field that says most, unless the value has it: "region" of `cloud.region`. @param {string} field @param {string} value */
+function short(field, value) {
+  const words = label(field).split('.');
+  const word = words.findLast((word) => !['name', 'id', 'type', 'text', 'address'].includes(word)) ?? label(field);
+  return value.includes(word) ? '' : word;
+}
+
+/** What differs in the affected spans; an example where no span tells by itself whether it is affected. @param {Finding} found @param {Range} range */
+function target({ operation, symptom, within, since, until, border, example }, range) {
+  if (example && (symptom === 'waiting' || symptom === 'repeated'))
+    return link(`trace/${example.trace_id}`, { span: example.span_id, from: null });
+  const during = { from: BigInt(since), to: until ? BigInt(until) : range.to };
+  const slow = writeSelection({ kind: 'area', ...during, least: symptom === 'slower' ? Number(border.toPrecision(3)) : 0, most: Infinity });
+  return link('', {
+    q: all(is(SERVICE, operation.service), operation.name && is('name', operation.name), within && is(within.field, within.value)),
+    of: operation.request ? null : 'spans',
+    select: symptom === 'failing' ? 'failed' : slow,
+    tab: 'differs',
+  });
 }

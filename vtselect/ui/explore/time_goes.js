@@ -1,29 +1,25 @@
-// The tab Where time goes: the critical paths of the first traces of the list, added up by operation.
+// The tab Where time goes: the critical paths of the first traces of the list by operation, beside those of usual traces.
 
 import { json, rows } from '../shared/api.js';
 import { change, get, link } from '../shared/address.js';
 import { place } from '../shared/colour.js';
 import { fill, make } from '../shared/dom.js';
 import { count, counted, digits, duration, share } from '../shared/format.js';
-import { is, SERVICE } from '../shared/logsql.js';
+import { all, is, SERVICE } from '../shared/logsql.js';
 import { button, notice } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { walkRows } from '../shared/rows.js';
 import { times } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
-import { table } from '../shared/table.js';
-import { criticalPath } from '../trace/critical.js';
-import { nameOf, operation, readOutline, serviceOf } from '../trace/outline.js';
-import { mainRoot, treeOf } from '../trace/tree.js';
+import { numeric, table } from '../shared/table.js';
 import { nothing } from './nothing.js';
-import { narrowed } from './question.js';
+import { narrowed, selected } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
-/** @typedef {{ service: string, name: string, time: number, calls: number, traces: number }} Spent */
+/** @typedef {import('./types.js').TimeGoes & { order: string, all: number, partial: boolean }} Found `all`: the traces of the list */
 
-const TRACES = 100;
-/** A single trace can be larger than all others together. */
-const MOST_SPANS = 20_000;
+/** More than usual is marked from this part of a trace's time on. */
+const MUCH = 0.1;
 
 /** @param {HTMLElement} root @param {AbortSignal} signal @returns {(asked: Question) => void} */
 export function tab(root, signal) {
@@ -36,80 +32,37 @@ export function tab(root, signal) {
     );
 }
 
-/** @param {Question} asked @param {AbortSignal} signal */
+/** @param {Question} asked @param {AbortSignal} signal @returns {Promise<Found>} */
 async function read(asked, signal) {
-  const query = await narrowed(asked);
   const order = get('sort') || (asked.select?.kind === 'slowest' ? 'slowest' : 'newest');
-  const [listed, counted] = await Promise.all([
-    json('logsql/traces', { query, ...times(asked.range), order, limit: TRACES }, { signal }),
-    rows(`${query} | stats count_uniq(trace_id) traces`, times(asked.range), { signal }),
+  const selection = all(await selected(asked), asked.only);
+  const [{ value, partial }, listed] = await Promise.all([
+    json('logsql/time_goes', { query: asked.filter, selection, order, ...times(asked.range) }, { signal }),
+    rows(`${await narrowed(asked)} | stats count_uniq(trace_id) traces`, times(asked.range), { signal }),
   ]);
-  /** @type {import('./types.js').ListedTrace[]} */
-  const traces = listed.value.traces;
-  const read = traces.filter((one) => one.spans <= MOST_SPANS);
-  const outline = read.length
-    ? await json('ui/outline', { trace_id: read.map((one) => one.trace_id) }, { signal })
-    : { value: { traces: [], names: [], services: [] }, partial: false };
-  return {
-    spent: addUp(outline.value),
-    order,
-    read: read.length,
-    left: traces.length - read.length,
-    all: Number(counted.rows[0]?.traces ?? 0),
-    partial: listed.partial || outline.partial,
-  };
+  return { ...value, order, all: Number(listed.rows[0]?.traces ?? 0), partial };
 }
 
-/** @param {{ traces: any[], names: string[], services: string[] }} outline @returns {Spent[]} */
-export function addUp(outline) {
-  /** @type {Map<number, Spent>} */
-  const found = new Map();
-  for (const one of outline.traces) {
-    const trace = readOutline({ ...one, names: outline.names, services: outline.services });
-    const tree = treeOf(trace);
-    const { time } = criticalPath(trace, tree, mainRoot(trace, tree));
-    const seen = new Set();
-    time.forEach((spent, span) => {
-      if (spent <= 0) return;
-      const key = operation(trace, span);
-      const sum = found.get(key) ?? { service: serviceOf(trace, span), name: nameOf(trace, span), time: 0, calls: 0, traces: 0 };
-      sum.time += spent;
-      sum.calls += 1;
-      if (!seen.has(key)) sum.traces += 1;
-      seen.add(key);
-      found.set(key, sum);
-    });
+/** @param {HTMLElement} body @param {Question} asked @param {Found} found @param {AbortSignal} signal */
+function draw(body, asked, found, signal) {
+  const large = `${counted(found.too_large, 'trace')} too large to be read with others`;
+  if (found.traces === 0) {
+    const way = button('Traces', () => change({ tab: 'traces' }));
+    const open = () => notice(`${large}: open one to see where its time goes`, make('p', { class: 'row' }, way));
+    return fill(body, found.too_large ? open() : nothing(asked, signal));
   }
-  return [...found.values()].sort((a, b) => b.time - a.time);
-}
-
-/** @param {HTMLElement} body @param {Question} asked @param {Awaited<ReturnType<typeof read>>} found @param {AbortSignal} signal */
-function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
-  if (traces === 0) {
-    const large = `${counted(left, 'trace')} with more than ${count(MOST_SPANS)} spans: open one to see where its time goes`;
-    fill(
-      body,
-      left
-        ? notice(
-            large,
-            make(
-              'p',
-              { class: 'row' },
-              button('Traces', () => change({ tab: 'traces' })),
-            ),
-          )
-        : nothing(asked, signal),
-    );
-    return;
-  }
-  const total = spent.reduce((sum, one) => sum + one.time, 0);
-  fill(
+  const others = `${counted(found.usual_traces, 'trace')} of the same operations`;
+  const usually = (/** @type {string} */ title) => (found.usual_traces ? numeric(title) : []);
+  return fill(
     body,
     make(
       'div',
       { class: 'tab-line second' },
-      `What the ${order} ${count(traces)} of ${counted(all, 'trace')} waited for.`,
-      left > 0 && ` ${counted(left, 'trace')} with more than ${count(MOST_SPANS)} spans left out.`,
+      `What the ${found.order} ${count(found.traces)} of ${counted(found.all, 'trace')} waited for`,
+      found.usual_traces
+        ? `, against ${others} ${found.usual_before ? 'before this time' : 'that are not selected'}.`
+        : '. There are none to compare them with.',
+      found.too_large > 0 && ` Left out: ${large}.`,
       make('span', { class: 'push' }),
       copyQuery(async () => ({ query: await narrowed(asked), asked })),
     ),
@@ -118,38 +71,52 @@ function draw(body, asked, { spent, order, read: traces, left, all }, signal) {
       { class: 'scroll' },
       table(
         'spent',
-        ['Operation', ['Share of time', 'n'], ['', 'bar-cell wide'], ['Per trace', 'n'], ['Calls per trace', 'n'], ['In traces', 'n']],
-        spent.slice(0, 50).map((one) =>
-          make(
-            'tr',
-            {},
-            make(
-              'td',
-              { class: 'what cut' },
-              make(
-                'a',
-                {
-                  class: 'whole',
-                  href: link('', { q: `${is(SERVICE, one.service)} ${is('name', one.name)}`, of: 'spans', sort: 'slowest' }),
-                },
-                make('span', { class: `mark s${place(one.service)}` }),
-                make('span', { class: 'second' }, one.service),
-                ' ',
-                make('b', {}, one.name),
-              ),
-            ),
-            make('td', { class: 'n' }, make('b', {}, share(one.time / total))),
-            make(
-              'td',
-              { class: 'bar-cell wide' },
-              make('i', { class: 'length', style: { width: `${(one.time / (spent[0]?.time ?? 1)) * 100}%` } }),
-            ),
-            make('td', { class: 'n' }, duration(one.time / traces)),
-            make('td', { class: 'n' }, digits(one.calls / traces)),
-            make('td', { class: 'n second' }, share(one.traces / traces)),
-          ),
-        ),
+        [
+          'Operation',
+          ...usually('More than usual'),
+          ['Share of time', 'n'],
+          ['', 'bar-cell wide'],
+          ['Per trace', 'n'],
+          ...usually('usually'),
+          ['Calls per trace', 'n'],
+          ...usually('usually'),
+          ['In traces', 'n'],
+        ],
+        found.operations.map((spent) => row(spent, found)),
       ),
     ),
+  );
+}
+
+/** @param {Found['operations'][number]} spent @param {Found} found */
+function row({ service, name, now, usual }, found) {
+  const more = now.time - usual.time;
+  const most = Math.max(...found.operations.map((spent) => spent.now.time));
+  const usually = (/** @type {string} */ text) => found.usual_traces > 0 && make('td', { class: 'n second' }, usual.calls ? text : '–');
+  const difference = `${more < 0 ? '−' : '+'} ${duration(Math.abs(more))}`;
+  return make(
+    'tr',
+    {},
+    make(
+      'td',
+      { class: 'what cut' },
+      make(
+        'a',
+        { class: 'whole', href: link('', { q: `${is(SERVICE, service)} ${is('name', name)}`, of: 'spans', sort: 'slowest' }) },
+        make('span', { class: `mark s${place(service)}` }),
+        make('span', { class: 'second' }, service),
+        ' ',
+        make('b', {}, name),
+      ),
+    ),
+    found.usual_traces > 0 &&
+      make('td', { class: 'n second' }, more > MUCH * found.time ? make('b', { class: 'warning' }, difference) : difference),
+    make('td', { class: 'n' }, make('b', {}, share(now.time / found.time))),
+    make('td', { class: 'bar-cell wide' }, make('i', { class: 'length', style: { width: `${(now.time / most) * 100}%` } })),
+    make('td', { class: 'n' }, duration(now.time)),
+    usually(duration(usual.time)),
+    make('td', { class: 'n' }, digits(now.calls)),
+    usually(digits(usual.calls)),
+    make('td', { class: 'n second' }, share(now.traces)),
   );
 }

@@ -22,6 +22,13 @@ import { narrowed } from './question.js';
 /** @typedef {{ traces: Listed[], more: boolean, next: string | null, partial: boolean }} Page */
 
 const AT_ONCE = 50;
+/** A whole trace that takes so many times as long as the span that matched is said to. */
+const LONGER = 1.5;
+
+/** What the span took that gave the trace its place: the server sorts by that. @param {Listed} one */
+const took = (one) => one.match?.duration ?? whole(one);
+/** @param {Listed} one */
+const whole = (one) => Number(BigInt(one.end) - BigInt(one.start));
 
 /** @param {HTMLElement} root @param {AbortSignal} signal @returns {(asked: Question) => void} */
 export function tab(root, signal) {
@@ -101,7 +108,7 @@ class List {
 
   /** @param {Page} page @param {HTMLElement} table @param {HTMLElement} rest */
   #append(page, table, rest) {
-    const longest = Math.max(...page.traces.map((one) => Number(BigInt(one.end) - BigInt(one.start))), 1);
+    const longest = Math.max(...page.traces.map(took), 1);
     this.#longest = this.#shown ? Math.max(this.#longest, longest) : longest;
     this.#shown += page.traces.length;
     // The server goes by the last span that matches; people read the starts.
@@ -196,7 +203,7 @@ class List {
   /** @param {Listed} one */
   #row(one) {
     const start = BigInt(one.start);
-    const lasted = Number(BigInt(one.end) - start);
+    const lasted = took(one);
     const colours = places(one.services.map((service) => service.name));
     const mark = (/** @type {string} */ service) => make('span', { class: `mark s${colours.get(service) ?? 0}` });
     const root = one.root ?? { service: one.match?.service ?? '', name: 'root is missing' };
@@ -219,6 +226,7 @@ class List {
           make('b', {}, root.name),
           other && make('span', { class: 'second' }, ' › ', beside(...(other.service === root.service ? [] : [other.service]), other.name)),
         ),
+        whole(one) > LONGER * lasted && make('span', { class: 'second small' }, ` · whole trace ${duration(whole(one))}`),
       ),
       make('td', { class: 'n took' }, duration(lasted)),
       make('td', { class: 'bar-cell' }, make('i', { class: 'length', style: { width: `${(lasted / this.#longest) * 100}%` } })),

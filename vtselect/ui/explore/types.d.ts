@@ -36,3 +36,93 @@ export interface DifferingField {
   spread: boolean;
   top: { value: string; selected: number; rest: number; difference: number }[];
 }
+
+/** Some of all. */
+export interface Share {
+  hits: number;
+  all: number;
+}
+
+export interface Operation {
+  service: string;
+  /** `null` for all names together. */
+  name: string | null;
+  request: boolean;
+}
+
+export interface Example {
+  trace_id: string;
+  span_id: string;
+}
+
+/** `/select/logsql/findings`. */
+export interface StandingOut {
+  findings: Finding[];
+  more: number;
+  from: string;
+  judged: number;
+  unknown: number;
+  lacks_waits: boolean;
+}
+
+export interface Finding {
+  operation: Operation;
+  symptom: 'failing' | 'slower' | 'repeated' | 'waiting';
+  within: { field: string; value: string } | null;
+  since: string;
+  until: string | null;
+  /** A share, nanoseconds or calls, by the symptom. */
+  now: number;
+  usual: number;
+  border: number;
+  affected: Share;
+  sure: boolean;
+  peer: string | null;
+  message: string | null;
+  repeats: { operation: Operation; now: number; usual: number } | null;
+  values: { field: string; values: string[]; affected: Share; others: Share }[];
+  victims: Operation[];
+  example: Example | null;
+}
+
+/** `/select/logsql/trace_differences`. */
+export interface TraceDifferences {
+  selected: number;
+  rest: number;
+  values: { service: string; also: number; of: { field: string; value: string }; selected: Share; rest: Share }[];
+}
+
+/** `/select/logsql/time_goes`. Times are nanoseconds of a trace. */
+export interface TimeGoes {
+  traces: number;
+  too_large: number;
+  usual_traces: number;
+  usual_before: boolean;
+  time: number;
+  operations: { service: string; name: string; now: PerTrace; usual: PerTrace }[];
+}
+
+export interface PerTrace {
+  time: number;
+  calls: number;
+  traces: number;
+}
+
+/** `/select/logsql/errors`. */
+export interface Errors {
+  kinds: {
+    operation: Operation;
+    exception: string;
+    message: string;
+    varies: boolean;
+    spans: number;
+    first: string;
+    last: string;
+    new: boolean;
+    steps: number[];
+    example: Example | null;
+  }[];
+  all_kinds: number;
+  spans: number;
+  succeeded: Share;
+}

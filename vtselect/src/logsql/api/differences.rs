@@ -22,6 +22,8 @@ use crate::query::differences::{Compared, FieldDifferences, Sides, ValueDifferen
 const DEFAULT_LIMIT: usize = 10;
 /// Fewer selected spans with a value may be chance.
 const LEAST_SELECTED: u64 = 5;
+/// With `few=1` one in so many of a small selection will do: an incident of three minutes has no more.
+const ONE_IN: u64 = 8;
 /// A field in which no value has this share of the selection tells spans apart, not causes: ids are such fields.
 const LEAST_SHARE: f64 = 0.02;
 
@@ -53,7 +55,7 @@ struct Value {
 }
 
 /// What is selected.
-struct Selection {
+pub(super) struct Selection {
     query: Query,
     /// Only spans that are slow among those with the same values of these fields
     per: Vec<String>,
@@ -74,6 +76,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         0 => DEFAULT_LIMIT,
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     };
+    let few = call.call.is_on("few");
     api.answer(&call, None, move |engine, query| {
         let all = engine.plan(query, Shape::Columns)?;
         let compared = Compared {
@@ -97,10 +100,14 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
                 ));
             }
         };
+        let least = match few {
+            true => (found.spans.selection / ONE_IN).clamp(1, LEAST_SELECTED),
+            false => LEAST_SELECTED,
+        };
         let fields = found
             .fields
             .into_iter()
-            .filter_map(|field| ListedField::of(field, found.spans, limit));
+            .filter_map(|field| ListedField::of(field, found.spans, least, limit));
         let mut answered = Answered {
             selected: found.spans.selection,
             rest: found.spans.rest,
@@ -115,7 +122,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
 }
 
 impl Selection {
-    fn of(call: &Call) -> Result<Self, ApiError> {
+    pub(super) fn of(call: &Call) -> Result<Self, ApiError> {
         let per: Vec<String> = call.all("per").into_iter().filter(|field| !field.is_empty()).collect();
         let text = match call.get("selection") {
             Some(text) => text,
@@ -126,18 +133,12 @@ impl Selection {
                 ));
             }
         };
-        let bad =
-            |error: &dyn std::fmt::Display| ApiError::bad_request(format!("cannot parse selection [{text}]: {error}"));
-        let mut query = parse_typed_query(text, &ParseContext::at(call.now)).map_err(|error| bad(&error))?;
-        query.adapt_to_spans().map_err(|error| bad(&error))?;
-        match query.pipes.first() {
-            Some(pipe) => Err(bad(&format_args!("it is a filter alone: leave out [{pipe}]"))),
-            None => Ok(Self { query, per }),
-        }
+        let query = selection(call, text)?;
+        Ok(Self { query, per })
     }
 
     /// The condition on spans of `among`.
-    fn filter(&self, engine: &Engine, among: &Query) -> Result<Filter, ExecError> {
+    pub(super) fn filter(&self, engine: &Engine, among: &Query) -> Result<Filter, ExecError> {
         let selected = alone(engine.plan(&self.query, Shape::Columns)?);
         if self.per.is_empty() {
             return Ok(selected);
@@ -146,8 +147,20 @@ impl Selection {
     }
 }
 
+/// Reads the text of the argument `selection`.
+pub(super) fn selection(call: &Call, text: &str) -> Result<Query, ApiError> {
+    let bad =
+        |error: &dyn std::fmt::Display| ApiError::bad_request(format!("cannot parse selection [{text}]: {error}"));
+    let mut query = parse_typed_query(text, &ParseContext::at(call.now)).map_err(|error| bad(&error))?;
+    query.adapt_to_spans().map_err(|error| bad(&error))?;
+    match query.pipes.first() {
+        Some(pipe) => Err(bad(&format_args!("it is a filter alone: leave out [{pipe}]"))),
+        None => Ok(query),
+    }
+}
+
 /// The filter of a plan, its time range included.
-fn alone(plan: Plan) -> Filter {
+pub(super) fn alone(plan: Plan) -> Filter {
     if plan.range == TimeRange::ALL {
         return plan.filter;
     }
@@ -160,22 +173,24 @@ fn alone(plan: Plan) -> Filter {
 
 impl ListedField {
     /// `None` for fields that say nothing: one value everywhere, or hardly any selected span with a value.
-    fn of(field: FieldDifferences, all: Sides, limit: usize) -> Option<Self> {
+    fn of(field: FieldDifferences, all: Sides, least: u64, limit: usize) -> Option<Self> {
         let FieldDifferences { column, count, values } = field;
         // Exceptions say that spans failed, not what sets them apart.
         if count == Some(1) || matches!(column, Column::Event { .. } | Column::Link { .. }) {
             return None;
         }
-        let frequent = values
-            .into_iter()
-            .filter(|value| value.spans.selection >= LEAST_SELECTED);
+        let frequent = values.into_iter().filter(|value| value.spans.selection >= least);
         let mut top: Vec<Value> = frequent.map(|value| Value::of(&column, value)).collect();
         if top.is_empty() && count.is_some() {
             return None;
         }
         top.sort_by(|a, b| b.difference.total_cmp(&a.difference));
         let share = |value: &Value| value.selected as f64 / all.selection.max(1) as f64;
-        let spread = !top.iter().any(|value| share(value) >= LEAST_SHARE);
+        // Among few selected spans any id has a large share, but hardly another span has it.
+        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED || value.rest * 50 >= all.rest;
+        let spread = !top
+            .iter()
+            .any(|value| share(value) >= LEAST_SHARE && is_frequent(value));
         top.truncate(limit);
         Some(Self {
             name: column_name(&column),

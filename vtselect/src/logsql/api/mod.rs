@@ -10,6 +10,7 @@ mod csv;
 mod differences;
 mod error;
 mod facets;
+mod findings;
 mod handle;
 mod hits;
 mod multipart;
@@ -68,6 +69,11 @@ impl LogsqlApi {
             .route("/tail", both!(tail::tail))
             .route("/calls", both!(calls::calls))
             .route("/differences", both!(differences::differences))
+            .route("/findings", both!(findings::standing_out))
+            .route("/marks", both!(findings::marks))
+            .route("/errors", both!(findings::errors))
+            .route("/trace_differences", both!(findings::trace_differences))
+            .route("/time_goes", both!(findings::time_goes))
             .route("/traces", both!(traces::traces))
             .route("/query_time_range", both!(time_range::query_time_range))
             .route("/corrected_query", both!(corrected::corrected))

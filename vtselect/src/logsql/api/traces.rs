@@ -96,17 +96,20 @@ struct Match<'s> {
     columns: BTreeMap<String, String>,
 }
 
+/// The argument `order`.
+pub(super) fn order(call: &Call) -> Result<Order, ApiError> {
+    match call.get("order") {
+        None | Some("newest") => Ok(Order::Newest),
+        Some("slowest") => Ok(Order::Slowest),
+        Some(other) => Err(ApiError::bad_request(format!(
+            "order must be newest or slowest; got {other:?}"
+        ))),
+    }
+}
+
 impl Wanted {
     fn of(call: &Call) -> Result<Self, ApiError> {
-        let order = match call.get("order") {
-            None | Some("newest") => Order::Newest,
-            Some("slowest") => Order::Slowest,
-            Some(other) => {
-                return Err(ApiError::bad_request(format!(
-                    "order must be newest or slowest; got {other:?}"
-                )));
-            }
-        };
+        let order = order(call)?;
         let limit = match usize::try_from(call.count("limit")?) {
             Ok(0) => DEFAULT_LIMIT,
             Ok(limit) if limit <= MOST => limit,

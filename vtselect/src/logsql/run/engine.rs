@@ -59,6 +59,11 @@ impl Engine {
         self.0.session.context()
     }
 
+    /// For those who ask storage themselves, within [`Self::wait`].
+    pub fn session(&self) -> &QuerySession {
+        &self.0.session
+    }
+
     /// Notes that the request has its answer.
     pub fn answered(&self) {
         self.0.session.answered();
@@ -165,7 +170,7 @@ impl Engine {
     }
 
     /// Waits for storage until the query ends. Other queries have the thread's place meanwhile.
-    fn wait<F: Future>(&self, work: F) -> Result<F::Output, ExecError> {
+    pub fn wait<F: Future>(&self, work: F) -> Result<F::Output, ExecError> {
         let limits = self.limits();
         let done = async {
             tokio::select! {

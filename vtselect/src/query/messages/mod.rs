@@ -18,6 +18,7 @@ use common::time::TimeRange;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use receipts::{Receipts, Senders, of_traces};
 use sample::Sample;
+pub(crate) use sample::ending_with_zeros;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -51,7 +51,7 @@ impl Sample {
 }
 
 /// A regular expression for hexadecimal numbers whose last bits are zeros. Samplers of SDKs go by higher ones.
-fn ending_with_zeros(bits: u32) -> String {
+pub(crate) fn ending_with_zeros(bits: u32) -> String {
     let digit = match bits % 4 {
         0 => "",
         1 => "[02468ace]",

@@ -50,6 +50,8 @@ mod unpack;
 mod unpack_words;
 mod unroll;
 
+pub(crate) use collapse_nums::collapsed;
+
 use super::super::ast::Pipe as Node;
 use super::{Account, ExecContext, ExecError, Out, Pipe, Rows};
 use condition::Condition;

@@ -1,0 +1,92 @@
+// What Explore finds by itself, on the corpus with its two planted causes.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { accessible, open, server } from './support/browser.js';
+import { PLANTED } from './support/corpus.js';
+import { request } from './support/otlp.js';
+
+/** @type {Awaited<ReturnType<typeof open>>} */
+let browser;
+before(async () => void (browser = await open()));
+after(() => browser.close());
+
+const ORDERS = `q=${encodeURIComponent('name:="POST /orders"')}`;
+
+test('causes stand out with their values and their time, also in a range that they fill, and their victims do not', async () => {
+  for (const range of ['1h', '15m']) {
+    const page = await browser.page(`?range=${range}`);
+    const cards = page.getByRole('region', { name: 'Standing out' }).getByRole('link');
+    const slow = cards.filter({ hasText: 'SELECT stock' });
+    await slow.filter({ hasText: PLANTED.slowDatabase }).waitFor();
+    await cards.filter({ hasText: 'POST payment-gateway' }).filter({ hasText: PLANTED.failingVersion }).waitFor();
+    assert.match(await slow.innerText(), /\d m?s usually [\d.]+ ms\s+since [\d :-]+ · .* felt in .*checkout/);
+    assert.equal(await cards.filter({ hasText: /PlaceOrder|POST \/orders|Reserve/ }).count(), 0);
+    if (range !== '1h') continue;
+    await page.locator('.chart.durations .chart-mark.slower').first().waitFor({ state: 'attached' });
+    await page.locator('.chart.durations .chart-mark.version').first().waitFor({ state: 'attached' });
+    await accessible(page);
+  }
+});
+
+test('from a failed request at the edge one reads the version of a service below it', async () => {
+  const page = await browser.page(`?${ORDERS}&tab=differs&select=failed`);
+  const row = page.locator('.elsewhere tbody tr', { hasText: 'service.version' }).first();
+  assert.match(await row.innerText(), new RegExp(`checkout\\s+service\\.version\\s+${PLANTED.failingVersion}\\s`));
+  await accessible(page);
+});
+
+test('where time goes has the usual beside it, and what differs most first', async () => {
+  const page = await browser.page(`?${ORDERS}&tab=time&select=slowest`);
+  const cells = page.locator('.spent tbody tr').first().getByRole('cell');
+  await cells.first().waitFor();
+  const [operation, more, , , , usual] = await cells.allInnerTexts();
+  assert.match(`${operation} | ${more} | ${usual}`, /SELECT stock \| \+ [\d.]+ m?s \| \d\d(\.\d)? ms$/);
+});
+
+test('an error that was not there before is new, and shown as it was sent last', async () => {
+  const now = Date.now();
+  const spans = Array.from({ length: 100 }, (_, ago) => ({
+    ...{ trace: `${ago + 1}`.padStart(32, 'e'), id: `${ago + 1}`.padStart(16, 'e'), service: 'feeds', name: 'read', kind: 2 },
+    ...{ start: now - (ago + 1) * 60_000, duration: 5 },
+    ...(ago < 8 ? { failure: `feed ${ago + 40} not found` } : ago % 10 === 0 ? { failure: 'quota exceeded' } : {}),
+  }));
+  const headers = { 'Content-Type': 'application/json', AccountID: '41' };
+  assert.ok((await fetch(`${server}/v1/traces`, { method: 'POST', headers, body: request(spans) })).ok);
+  const page = await browser.page('?tab=errors&tenant=41:0');
+  const rows = page.locator('.errors tbody tr');
+  assert.match(await rows.first().innerText(), /feed 40 not found \(numbers vary\)\s+new since/);
+  assert.match(await rows.nth(1).innerText(), /quota exceeded\s+\d/);
+});
+
+test('sorted by Took, the column falls', async () => {
+  const page = await browser.page('?q=name:=Reserve&sort=slowest');
+  const bars = page.locator('.traces tbody .length');
+  await bars.first().waitFor();
+  const widths = await bars.evaluateAll((all) => all.map((bar) => parseFloat(bar.style.width)));
+  assert.ok(widths.length > 10);
+  assert.deepEqual(
+    widths,
+    widths.toSorted((a, b) => b - a),
+  );
+});
+
+test('where nothing is found, the reason stands in the place of the charts, in words', async () => {
+  const page = await browser.page('?q=name:=nowhere');
+  await page.getByRole('button', { name: 'Without name = nowhere' }).waitFor();
+  await page.locator('.charts').waitFor({ state: 'hidden' });
+});
+
+test('wrong arguments are refused with what is right', async () => {
+  for (const [call, said] of /** @type {const} */ ([
+    ['findings?query=*&depth=deep', /depth must be one of full, first/],
+    ['marks?query=*&of=x', /of must be one of all, jumps, versions/],
+    ['errors?query=*|count()', /must be a filter alone/],
+    ['trace_differences?query=*', /missing selection/],
+    ['time_goes?query=*&selection=(', /cannot parse selection/],
+  ])) {
+    const answer = await fetch(`${server}/select/logsql/${call}`);
+    assert.equal(answer.status, 400, call);
+    assert.match(await answer.text(), said);
+  }
+});

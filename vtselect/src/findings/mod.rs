@@ -1,0 +1,42 @@
+//! What people want to know of spans before they look at any: what stands out and since when, what differs, where time goes, what is
+//! unusual in a trace. Findings are plain data, for the page and for whoever else asks. It knows neither HTTP nor a query language.
+//!
+//! | Question | Where |
+//! |---|---|
+//! | What stands out, and since when? | `standing_out` leads. `survey`, `waits`, `calls` and `parts` read the `course` of each operation, `judge` finds a `change` in it, `causes` tells causes from victims, and `values` explains them |
+//! | Which versions are new? Which errors? | `versions`, `errors` |
+//! | What have the traces of some spans that others have not? Where does their time go? | `whole_traces`, `time_goes`; `alike` finds the others |
+//! | What is to be said of one trace? | [`trace`] |
+
+mod alike;
+mod calls;
+mod causes;
+mod change;
+mod course;
+mod errors;
+mod finding;
+mod judge;
+mod operation;
+mod parts;
+mod reader;
+mod standing_out;
+mod steps;
+mod survey;
+#[cfg(test)]
+mod tests;
+mod time_goes;
+pub mod trace;
+mod values;
+mod versions;
+mod waits;
+mod whole_traces;
+
+pub use change::Share;
+pub use errors::{ErrorKind, Errors, ErrorsQuery, errors};
+pub use finding::{Finding, Repeats, Symptom, Telling, Value};
+pub use operation::Operation;
+pub use reader::{Example, Reader};
+pub use standing_out::{Depth, StandingOut, standing_out};
+pub use time_goes::{PerTrace, Spent, TimeGoes, TimeQuery, time_goes};
+pub use versions::{NewVersion, new_versions};
+pub use whole_traces::{TraceDifferences, TraceValue, trace_differences};
