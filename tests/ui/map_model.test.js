@@ -55,8 +55,8 @@ test('services are grouped by the first word that tells them apart, and a group 
   const calls = [call('acme-order-api', 'acme-mail-in', { calls: 9000 }), call('acme-order-db', 'acme-mail-out', { failed: 9 })];
   const { edges } = graph(calls, '', STEPS, groups);
   assert.deepEqual(
-    edges.map((edge) => [edge.pairs, edge.calls, stateOf(edge.call)]),
-    [[2, 9100, 'bad']],
+    edges.map((edge) => [edge.pairs, edge.calls, edge.failed, stateOf(edge.call)]),
+    [[2, 9100, 9, 'bad']],
   );
 });
 

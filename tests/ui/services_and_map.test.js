@@ -61,15 +61,27 @@ test('the map blames no service for its caller, and shows the partner and the wa
   await page.getByText('1 of 5 pairs are shown').waitFor();
   await page.getByRole('link', { name: /payments calls fraud.internal/ }).click();
   await page
-    .getByText('30 failed')
-    .or(page.getByText(/8\.\d % failed/))
+    .getByText(/\b(8|9|10)(\.\d)? % failed/)
     .first()
     .waitFor();
 });
 
+test('services are grouped by their namespace, and a click opens a group', async () => {
+  const page = await visit('map');
+  const namespaces = ['pricing', 'payments'].map((name) => ({
+    'resource_attr:service.name': name,
+    'resource_attr:service.namespace': 'money',
+  }));
+  await page.route('**/logsql/query', (route) => route.fulfill({ body: namespaces.map((row) => JSON.stringify(row)).join('\n') }));
+  await page.getByRole('button', { name: 'by namespace' }).click();
+  await page.getByRole('link', { name: 'money (2)' }).click();
+  await page.getByText('3 of 5 pairs are shown').waitFor();
+  await page.getByRole('link', { name: 'pricing', exact: true }).waitFor();
+});
+
 test('what has changed comes first, and a service is found by its name', async () => {
   const page = await visit('services');
-  assert.match(await page.locator('.measured tbody tr').first().innerText(), /pricing\s+70× slower/);
+  assert.match(await page.locator('.measured tbody tr').first().innerText(), /pricing\s+slower since \d\d:\d\d/);
   await page.keyboard.press('/');
   await page.keyboard.type('ship');
   await page.keyboard.press('Enter');

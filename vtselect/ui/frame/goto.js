@@ -48,6 +48,8 @@ export function openGoto() {
   field.addEventListener('input', () => void reader.read(field.value, false));
   field.addEventListener('keydown', (event) => {
     if (event.key === 'Enter' && !event.defaultPrevented) reader.openFirst();
+    // The list is all that the dialog shows: both go at once.
+    if (event.key === 'Escape' && !event.isComposing) dialog.close();
   });
   field.addEventListener('paste', (event) => {
     // A field keeps one line only: the text is read whole.

@@ -17,7 +17,12 @@ export function menuButton(_signal) {
   void about().then((found) => {
     known = found;
   });
-  const button = make('button', { type: 'button', class: 'quiet' }, make('span', { class: 'long' }, 'Menu'), icon('menu'));
+  const button = make(
+    'button',
+    { type: 'button', class: 'quiet', 'aria-label': 'Menu' },
+    make('span', { class: 'long' }, 'Menu'),
+    icon('menu'),
+  );
   return popup(button, panel, 'Menu');
 }
 

@@ -210,7 +210,9 @@ class LiveList {
         : 'Waiting for spans';
     fill(
       this.facts,
-      make('span', {}, make('b', {}, rate(spans / seconds)), make('span', { class: 'second' }, ' spans per second')),
+      // Senders pause between their batches: that none has come yet does not say that none comes.
+      (spans > 0 || seconds >= RATE_OVER) &&
+        make('span', {}, make('b', {}, rate(spans / seconds)), make('span', { class: 'second' }, ' spans per second')),
       make('span', { class: this.#isPaused ? 'warning' : 'second' }, state),
       this.#late > LATE &&
         spans > 0 &&

@@ -82,7 +82,7 @@ const unseen = (text) => make('span', { class: 'unseen' }, text);
 
 /** Those above a line, and below it how long messages wait. @param {Line} line @param {number} left @param {number} thick @param {number} seconds */
 function numbersOf({ edge, numbers, fromY, toY }, left, thick, seconds) {
-  const { call, pairs, calls } = edge;
+  const { call, pairs, calls, failed } = edge;
   const y = numbers === 'from' ? fromY : toY;
   const isBad = stateOf(call) === 'bad';
   const who = `${isolated(call.caller)} → ${isolated(call.callee)}`;
@@ -91,7 +91,7 @@ function numbersOf({ edge, numbers, fromY, toY }, left, thick, seconds) {
     {
       class: 'numbers',
       style: { left: `${left}px`, top: `${y - thick / 2}px`, '--thick': `${thick}px` },
-      title: pairs > 1 ? `Of ${pairs} pairs, failures and time are those of ${who}` : who,
+      title: pairs > 1 ? `Of ${pairs} pairs, the worst is ${who}` : who,
       href: callsLink(call),
     },
     make(
@@ -101,7 +101,7 @@ function numbersOf({ edge, numbers, fromY, toY }, left, thick, seconds) {
       rate(calls / seconds),
       unseen(' per second, '),
     ),
-    make(isBad ? 'b' : 'span', { class: isBad ? 'failed' : 'second' }, share(call.failed / call.calls), unseen(' failed, 95 % under ')),
+    make(isBad ? 'b' : 'span', { class: isBad ? 'failed' : 'second' }, share(failed / calls), unseen(' failed, 95 % under ')),
     make(isSlow(call) ? 'b' : 'span', { class: isSlow(call) ? 'warning' : '' }, duration(call.p95)),
   );
   if (call.wait_p95 === undefined) return [above];
@@ -131,6 +131,8 @@ function boxOf(box, columns, { centre, isSilent, light }) {
     class: ['node', box.kind, ...kinds].filter(Boolean).join(' '),
     style: { left: `${left}px`, top: `${box.y}px`, height: `${box.height}px`, '--width': `${right - left}px` },
     href,
+    // Screen readers would take each place where a line may end for a space.
+    'aria-label': href && piecesOf(box).join(''),
     title: isService ? box.name : box.members.join(', '),
     onmouseenter: () => light(box),
     onmouseleave: () => light(null),

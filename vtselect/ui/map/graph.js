@@ -55,7 +55,14 @@ function grouped(calls, groups, centre) {
     known.set(id, one);
     return id;
   };
-  const edges = calls.map((call) => ({ call, pairs: 1, calls: call.calls, from: idOf(call.caller), to: idOf(call.callee) }));
+  const edges = calls.map((call) => ({
+    call,
+    pairs: 1,
+    calls: call.calls,
+    failed: call.failed,
+    from: idOf(call.caller),
+    to: idOf(call.callee),
+  }));
   return { known, edges: merged(edges, (id) => known.get(id)?.kind !== 'service') };
 }
 
@@ -66,7 +73,10 @@ function merged(edges, isOfSeveral) {
   for (const edge of edges.toSorted((a, b) => worstFirst(a.call, b.call))) {
     const key = JSON.stringify([edge.from, edge.to, isOfSeveral(edge.from) || isOfSeveral(edge.to) || edge.call.connection]);
     const worse = found.get(key);
-    found.set(key, worse ? { ...worse, pairs: worse.pairs + edge.pairs, calls: worse.calls + edge.calls } : edge);
+    found.set(
+      key,
+      worse ? { ...worse, pairs: worse.pairs + edge.pairs, calls: worse.calls + edge.calls, failed: worse.failed + edge.failed } : edge,
+    );
   }
   return [...found.values()];
 }

@@ -21,13 +21,16 @@ export function layout({ nodes, edges, isDense }, rows, wrapped = new Set()) {
   /** @type {Map<string, Place>} */
   const lanes = new Map();
   /** @type {Line[]} */
-  const lines = edges.flatMap((edge) => {
+  const lines = edges.flatMap((edge, number) => {
     const [from, to] = [boxes.get(edge.from), boxes.get(edge.to)];
     if (!from || !to) return [];
     // The end that is further from the middle.
     const outer = from.level < 0 ? 'from' : 'to';
-    const via = Array.from({ length: to.column - from.column - 1 }, (_, at) => lane(lanes, edge[outer], from.column + 1 + at));
-    return [{ edge, from, to, via, fromY: 0, toY: 0, numbers: isDense && !stateOf(edge.call) ? null : outer }];
+    const numbers = isDense && !stateOf(edge.call) ? null : outer;
+    // One has to see where numbers belong. Other lines share their way to a box.
+    const way = numbers ? `line ${number}` : `box ${edge[outer]}`;
+    const via = Array.from({ length: to.column - from.column - 1 }, (_, at) => lane(lanes, way, from.column + 1 + at));
+    return [{ edge, from, to, via, fromY: 0, toY: 0, numbers }];
   });
   const room = roomOf(rows, isDense);
   const ends = [...boxes.values()].flatMap((box) => ENDS.map((end) => ({ box, end, own: lines.filter((line) => line[end] === box) })));
@@ -43,9 +46,9 @@ const ENDS = /** @type {const} */ (['from', 'to']);
 /** @param {number[]} numbers */
 const sum = (numbers) => numbers.reduce((all, one) => all + one, 0);
 
-/** Lines that pass a column on their way to the same box share a lane there. @param {Map<string, Place>} lanes @param {string} box @param {number} column */
-function lane(lanes, box, column) {
-  const key = `${column}\n${box}`;
+/** Where a way passes a column. @param {Map<string, Place>} lanes @param {string} way @param {number} column */
+function lane(lanes, way, column) {
+  const key = `${column}\n${way}`;
   const found = lanes.get(key) ?? { column, y: 0, height: 2 };
   lanes.set(key, found);
   return found;

@@ -28,13 +28,13 @@ import { callTable, silentOf } from './table.js';
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, { signal }) {
-  const [middle, buttons] = [make('span', {}), make('div', { class: 'contents' })];
+  const [middle, buttons, copying] = [make('span', {}), make('div', { class: 'contents' }), make('div', { class: 'contents' })];
   const part = new Part(make('div', { class: 'map-part' }), signal);
   const within = () => ({ query: query(), range: range() });
   fill(
     root,
     make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Count only calls that match' }, signal)),
-    make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons),
+    make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons, copying),
     part.element,
   );
   walkRows(part.element, 'a.whole, a.numbers', signal);
@@ -42,8 +42,7 @@ export function open(root, { signal }) {
   let found = null;
   let asked = '';
   const show = () => {
-    const taken = async () => ({ query: query(), asked: { filter: query(), typed: query(), range: range() } });
-    fill(buttons, controls(groupingOf(found?.calls ?? [])), copyQuery(taken, callOf(question())));
+    fill(buttons, controls(groupingOf(found?.calls ?? [])));
     if (found) fill(part.body, content(found, part.body.clientWidth - 32));
   };
   const draw = () => {
@@ -53,6 +52,8 @@ export function open(root, { signal }) {
     const key = [now.query, now.range.from, now.range.to, now.service, now.depth, now.hasNamespaces].join('\n');
     if (key !== asked) {
       [asked, found] = [key, null];
+      const taken = async () => ({ query: now.query, asked: { filter: now.query, typed: now.query, range: now.range } });
+      fill(copying, copyQuery(taken, callOf(now)));
       void part.show(
         (stop) => ask(now, stop),
         (answer) => {
@@ -167,7 +168,7 @@ function legend({ nodes, edges }) {
     make('b', { class: 'warning' }, 'Slow'),
     ': clearly longer than in the same time before. A click on numbers opens these calls in Explore.',
     edges.some(({ call }) => call.connection === 'messaging') && ' Dashed: a queue, with what 95 % of its messages wait at most.',
-    edges.some(({ pairs }) => pairs > 1) && ' Where a line stands for several pairs, failures and time are those of the worst.',
+    edges.some(({ pairs }) => pairs > 1) && ' Where a line stands for several pairs, its colour and its time are those of the worst.',
     [...nodes.values()].some((node) => node.isRepeated) && ' ↩: shown once more, as a call goes back to it.',
   );
 }

@@ -20,8 +20,8 @@ export const isSlow = ({ p95, calls, before }) => before !== null && isLonger(p9
 export const waitsLonger = ({ wait_p95: wait = 0, calls, before }) =>
   before?.wait_p95 !== undefined && isLonger(wait, before.wait_p95, Math.min(calls, before.calls), NOTICED_WAIT);
 
-/** For sorting: what fails, then what is slow, then what is called most. @param {Call} a @param {Call} b */
+/** For sorting: what fails most often, then what is slow, then what is called most. @param {Call} a @param {Call} b */
 export function worstFirst(a, b) {
-  const rank = (/** @type {Call} */ call) => ({ bad: 2 + call.failed / call.calls, slow: 1, '': 0 })[stateOf(call)];
+  const rank = (/** @type {Call} */ call) => ({ bad: 2 + call.failed, slow: 1, '': 0 })[stateOf(call)];
   return rank(b) - rank(a) || b.calls - a.calls;
 }

@@ -44,9 +44,10 @@ export interface Edge {
   to: string;
   /** Of the pair of services that does worst. */
   call: Call;
-  /** How many pairs there are, and their calls together. */
+  /** How many pairs there are, and their calls and failures together. */
   pairs: number;
   calls: number;
+  failed: number;
 }
 
 export interface Graph {

@@ -19,7 +19,7 @@ export const isSlower = (now, usual, which) => isLonger(now[which], usual[which]
 export const hasOtherRate = (now, before) =>
   Math.abs(now.count - before.count) > Math.max(before.count / 5, 4 * Math.sqrt(now.count + before.count));
 
-/** @param {Numbers} now @param {Numbers} usual @param {(kind: Mark['kind']) => string} tail What each text ends with @returns {Change[]} */
+/** @param {Numbers} now @param {Numbers} usual @param {string} tail What each text ends with @returns {Change[]} */
 function worse(now, usual, tail) {
   const slower = Math.max(
     .../** @type {const} */ (['p50', 'p95']).map((which) => (isSlower(now, usual, which) ? now[which] / usual[which] : 0)),
@@ -27,12 +27,15 @@ function worse(now, usual, tail) {
   /** @type {Change[]} */
   const found = [];
   // All failing weighs as much as a thousand times slower.
-  if (failsMore(now, usual))
-    found.push({ text: `fails more${tail('failing')}`, kind: 'failed', weight: 2 + 9 * (now.failed - usual.failed) });
-  if (slower)
-    found.push({ text: `${timesAs(slower)} slower${tail('slower')}`, kind: 'warning', weight: 1 + Math.min(10, Math.log2(slower)) });
+  if (failsMore(now, usual)) found.push({ text: `fails more${tail}`, kind: 'failed', weight: 2 + 9 * (now.failed - usual.failed) });
+  if (slower) found.push({ text: `${timesAs(slower)} slower${tail}`, kind: 'warning', weight: 1 + Math.min(10, Math.log2(slower)) });
   return found;
 }
+
+const JUMPS = /** @type {const} */ ([
+  { mark: 'failing', text: 'fails more', kind: 'failed', weight: 2 },
+  { mark: 'slower', text: 'slower', kind: 'warning', weight: 1.5 },
+]);
 
 /** Jumps after which an operation has not recovered. @param {Mark[]} marks By time */
 const lasting = (marks) =>
@@ -44,14 +47,16 @@ const lasting = (marks) =>
  */
 export function changesOf({ now, before }, marks) {
   if (now.count === 0) return [{ text: 'no requests any more', kind: 'warning', weight: 1 }];
-  const since = (/** @type {Mark['kind']} */ kind) => {
-    const first = lasting(marks).find((mark) => mark.kind === kind);
-    return first ? ` since ${minute(first.at)}` : '';
-  };
-  const found = before ? worse(now, before, since) : [];
-  const lacks = (/** @type {Change['kind']} */ kind) => found.every((change) => change.kind !== kind);
-  if (since('failing') && lacks('failed')) found.push({ text: `fails more${since('failing')}`, kind: 'failed', weight: 2 });
-  if (since('slower') && lacks('warning')) found.push({ text: `slower${since('slower')}`, kind: 'warning', weight: 1.5 });
+  const found = before ? worse(now, before, '') : [];
+  for (const { mark, ...jump } of JUMPS) {
+    const first = lasting(marks).find(({ kind }) => kind === mark);
+    if (!first) continue;
+    // How many times slower the whole range is says nothing of the time since the jump.
+    const text = `${jump.text} since ${minute(first.at)}`;
+    const known = found.find(({ kind }) => kind === jump.kind);
+    if (known) known.text = text;
+    else found.push({ ...jump, text });
+  }
   const version = marks.findLast(({ kind }) => kind === 'version');
   if (version) found.push({ text: `${version.version} since ${minute(version.at)}`, kind: 'second', weight: 0.6 });
   if (before && before.count >= LEAST && hasOtherRate(now, before))
@@ -70,5 +75,5 @@ export function againstOlder(one, versions) {
   // One that was replaced has most of its requests in the time before.
   const numbers = (/** @type {Measured} */ of) => (of.before && of.before.count > 2 * of.now.count ? of.before : of.now);
   const [older] = versions.filter((other) => other.value && isOlder(other)).sort((a, b) => numbers(b).count - numbers(a).count);
-  return older && one.value && one.now.count > 0 ? worse(one.now, numbers(older), () => ` than ${older.value}`) : [];
+  return older && one.value && one.now.count > 0 ? worse(one.now, numbers(older), ` than ${older.value}`) : [];
 }

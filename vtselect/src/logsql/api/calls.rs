@@ -151,7 +151,59 @@ impl<'e> Called<'e> {
 
 #[cfg(test)]
 mod tests {
-    use super::near;
+    use super::*;
+    use crate::SelectConfig;
+    use crate::query::QueryRunner;
+    use async_trait::async_trait;
+    use axum::body::{Body, to_bytes};
+    use common::contract::{AnswerStream, BatchWrite, QueryContext, SpanSink as _, SpanSource};
+    use common::ids::{RequestId, SpanId, TenantId, TraceId};
+    use common::memory::MemoryStore;
+    use common::otlp::encode::protobuf;
+    use common::query::Plan;
+    use common::schedule::WorkPool;
+    use common::span::{Span, SpanKind};
+    use common::time::UnixNanos;
+    use common::wire::Schema;
+
+    /// Refuses what a storage node of release 0.2.0 cannot be asked.
+    struct OfSchema2(MemoryStore);
+
+    #[async_trait]
+    impl SpanSource for OfSchema2 {
+        async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+            match Schema::for_plan(&plan, &[1, 2]) {
+                Some(_) => self.0.query(plan, context).await,
+                None => Err(QueryError::Invalid("it does not know such queries".to_owned())),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn storage_of_an_earlier_release_tells_what_it_knows() {
+        let request = Span {
+            trace_id: TraceId([1; 16]),
+            span_id: SpanId([1; 8]),
+            kind: SpanKind::SERVER,
+            start: UnixNanos(1_000),
+            end: UnixNanos(2_000),
+            ..Span::default()
+        };
+        let (store, tenant, otlp) = (MemoryStore::new(), TenantId::default(), protobuf(&[request]));
+        let write = BatchWrite {
+            tenant,
+            request_id: RequestId::of(tenant, &otlp),
+            otlp: otlp.into(),
+        };
+        store.write(write).await.unwrap();
+        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+        let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(OfSchema2(store)), pool);
+        let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
+        let response = calls(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
+        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let body = String::from_utf8_lossy(&body);
+        assert!(body.contains(r#""connection":"from_outside","calls":1,"#), "{body}");
+    }
 
     #[test]
     fn calls_are_followed_both_ways_and_never_back() {
