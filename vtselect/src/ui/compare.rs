@@ -91,6 +91,7 @@ fn value(value: &DifferingValue) -> Value {
         "b": value.other,
         "agreeing": value.agreeing,
         "traces": value.traces,
+        "near": value.is_near_difference,
         "more_services": value.more_services,
     })
 }

@@ -43,6 +43,8 @@ export interface Value {
   agreeing: number;
   traces: number;
   more_services: number;
+  /** Its service has a step that makes much of the difference. */
+  near: boolean;
 }
 
 export interface Comparison {

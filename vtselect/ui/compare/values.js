@@ -25,31 +25,45 @@ const withSteps = (values, steps) => values.map((value) => [value, /** @type {St
 /** @param {Step} step */
 const spanOf = (step) => link(`trace/${step.a.trace}`, { span: step.a.span });
 
-/** Whose attribute it is. @param {Value} value @param {Step} step */
-const owner = (value, step) => [
+/** Whose attribute it is. @param {Value} value @param {Step} step @param {string} [name] Of the span */
+const owner = (value, step, name) => [
   make('span', { class: 'mark' }),
   make('bdi', { class: 'second' }, step.service),
-  !value.of_resource && ' ',
-  !value.of_resource && make('bdi', {}, step.name),
+  name && ' ',
+  name && make('bdi', {}, name),
   value.more_services > 0 && make('span', { class: 'second' }, ` and ${count(value.more_services)} more`),
 ];
 
+/** @param {Value} value @param {How} how */
+const agreeing = (value, how) => how.usual && make('span', { class: 'second small' }, ` in ${value.agreeing} of ${value.traces}`);
+
 /** @param {Comparison} found @param {How} how */
 export function firstValues(found, how) {
-  if (found.values.length === 0) return null;
+  // Of long values a card would show only the beginning, which is often the same.
+  const isLong = (/** @type {Value} */ { a, b }) => Number(`${a}${b}`.length > SHORT);
+  const near = found.values.filter((value) => value.near).sort((one, other) => isLong(one) - isLong(other));
+  if (near.length === 0) return null;
   const element = make('section', { class: 'answers', 'aria-label': 'Attributes that differ' });
   const card = (/** @type {[Value, Step]} */ [value, step]) =>
     make(
       'a',
       { class: `answer s${how.colours.get(step.service) ?? 0}`, href: spanOf(step) },
       make('span', { class: 'cut' }, owner(value, step), ' ', make('b', {}, value.key)),
-      make('span', { class: 'cut' }, make('b', {}, text(value.a)), how.usual ? ', usually ' : ', there ', text(value.b)),
+      make(
+        'span',
+        { class: 'cut' },
+        make('b', {}, text(value.a)),
+        how.usual ? ', usually ' : ', there ',
+        text(value.b),
+        agreeing(value, how),
+      ),
     );
-  // Of long values a card would show only the beginning, which is often the same.
-  const isLong = (/** @type {Value} */ { a, b }) => Number(`${a}${b}`.length > SHORT);
-  const first = found.values.toSorted((one, other) => isLong(one) - isLong(other)).slice(0, FIRST);
-  const against = found.values.length > FIRST ? `${FIRST} of ${counted(found.values.length, 'attribute')}` : 'attributes';
-  showAnswers(element, { title: 'Differs, too', against, nothing: [] }, withSteps(first, found.steps).map(card));
+  const cards = withSteps(near.slice(0, FIRST), found.steps).map(card);
+  showAnswers(
+    element,
+    { title: 'Differs, too', against: `${cards.length} of ${counted(found.values.length, 'attribute')}`, nothing: [] },
+    cards,
+  );
   return element;
 }
 
@@ -59,15 +73,10 @@ export function valueTable(found, how) {
     make(
       'tr',
       { class: `s${how.colours.get(step.service) ?? 0}` },
-      make('td', {}, make('a', { href: spanOf(step) }, owner(value, step))),
+      make('td', {}, make('a', { href: spanOf(step) }, owner(value, step, value.of_resource ? '' : step.name))),
       make('td', {}, value.key),
       make('td', { class: value.a ? null : 'second' }, text(value.a)),
-      make(
-        'td',
-        { class: value.b ? null : 'second' },
-        text(value.b),
-        how.usual && make('span', { class: 'second small' }, ` in ${value.agreeing} of ${value.traces}`),
-      ),
+      make('td', { class: value.b ? null : 'second' }, text(value.b), agreeing(value, how)),
     );
   const { values, steps_with_values: read } = found;
   const said = [

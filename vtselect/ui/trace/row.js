@@ -119,7 +119,7 @@ export class Row {
     this.more.classList.toggle('failed', bad);
     this.more.classList.toggle('warning', !bad && Boolean(because('waited')));
     marked(this.more, failed && !text ? 'failed' : text, view.find);
-    if (failed) this.more.prepend(make('b', { class: 'exclaim', 'aria-hidden': 'true' }, '!'));
+    if (bad) this.more.prepend(make('b', { class: 'exclaim', 'aria-hidden': 'true' }, '!'));
     const took = group ? group.total : (trace.duration[span] ?? 0);
     this.took.textContent = duration(took);
     const slow = because('slow');
@@ -163,7 +163,10 @@ export class Row {
       const wait = view.waits.get(one);
       if (wait) waited.add(...timeOf(trace, wait));
     }
-    this.wait.setAttribute('d', waited.path(9, 1));
+    // A message from another trace was sent before the axis begins: its line comes in from the margin.
+    const own = view.waits.get(span);
+    const [sent, taken] = own ? timeOf(trace, own) : [Infinity, 0];
+    this.wait.setAttribute('d', waited.path(9, 1) + (sent < scale.from && taken >= scale.from ? 'M-10 9h10v1h-10z' : ''));
     this.wait.classList.toggle(
       'warning',
       view.causes.some((cause) => cause.reason === 'waited' && cause.span === span),

@@ -42,6 +42,13 @@ pub struct StepSide {
     longest: i64,
 }
 
+impl Step {
+    /// Of the self times.
+    pub(super) fn difference(&self) -> u64 {
+        self.one.self_time.abs_diff(self.other.self_time)
+    }
+}
+
 impl StepSide {
     fn add(&mut self, span: (TraceId, SpanId), time: i64, self_time: i64) {
         if self.calls == 0 || time > self.longest {
@@ -187,6 +194,6 @@ fn median(sides: &[StepSide], traces: usize) -> StepSide {
 /// The places of steps by how much their self times differ.
 pub(in super::super) fn by_difference(steps: &[Step]) -> Vec<usize> {
     let mut places: Vec<usize> = (0..steps.len()).collect();
-    places.sort_by_key(|place| Reverse(steps[*place].one.self_time.abs_diff(steps[*place].other.self_time)));
+    places.sort_by_key(|place| Reverse(steps[*place].difference()));
     places
 }

@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// The steps whose spans are read: those that differ most.
 const MOST_STEPS: usize = 30;
+/// A step makes much of the difference with this part of the largest one.
+const PART: u64 = 10;
 /// Longer values are cut.
 const LONGEST_VALUE: usize = 300;
 /// What people ask first.
@@ -36,6 +38,8 @@ pub struct DifferingValue {
     pub traces: usize,
     /// How many more services differ in just this way, as all of one region do
     pub more_services: usize,
+    /// Whether its service has a step that makes much of the difference. Other values may well differ by chance
+    pub is_near_difference: bool,
 }
 
 impl TraceReader<'_> {
@@ -45,9 +49,7 @@ impl TraceReader<'_> {
         steps: &[Step],
         by_difference: &[usize],
     ) -> Result<(Vec<DifferingValue>, usize), QueryError> {
-        let of_both = by_difference
-            .iter()
-            .filter(|place| steps[**place].other.calls > 0 && !steps[**place].is_wait);
+        let of_both = by_difference.iter().filter(|place| steps[**place].other.calls > 0);
         let of_both = of_both.filter_map(|place| Some((*place, steps[*place].one.example?, steps[*place].clone())));
         let chosen: Vec<_> = of_both.take(MOST_STEPS).collect();
         if chosen.is_empty() {
@@ -59,6 +61,9 @@ impl TraceReader<'_> {
         let (traces, ids): (Vec<_>, Vec<_>) = examples.copied().unzip();
         let filter = with_id(SpanField::TraceId, traces).and(with_id(SpanField::SpanId, ids));
         let spans = self.spans(TimeRange::ALL, filter, None).await?;
+        let largest = by_difference.first().map_or(0, |place| steps[*place].difference());
+        let large = steps.iter().filter(|step| step.difference() >= largest / PART);
+        let near: HashSet<Arc<str>> = large.map(|step| step.service.clone()).collect();
         let compare = move |_: &_| {
             let spans: HashMap<_, &Span> = spans.iter().map(|span| (key_of(span), span)).collect();
             let mut found = Vec::new();
@@ -73,7 +78,7 @@ impl TraceReader<'_> {
                         .map(|value| (step, value)),
                 );
             }
-            Ok((without_repeats(found), chosen.len()))
+            Ok((without_repeats(found, &near), chosen.len()))
         };
         self.session.work(compare).await
     }
@@ -113,6 +118,7 @@ fn differing(step: usize, own: &Span, others: &[&Span]) -> Vec<DifferingValue> {
                 agreeing: times(usual),
                 traces: rest.len(),
                 more_services: 0,
+                is_near_difference: false,
             });
         }
     }
@@ -132,7 +138,7 @@ fn shortened(value: &AttrValue) -> String {
 }
 
 /// Each difference once, at the first step that has it.
-fn without_repeats(values: Vec<(&Step, DifferingValue)>) -> Vec<DifferingValue> {
+fn without_repeats(values: Vec<(&Step, DifferingValue)>, near: &HashSet<Arc<str>>) -> Vec<DifferingValue> {
     let mut kept: Vec<DifferingValue> = Vec::new();
     let mut first: HashMap<_, (usize, HashSet<&str>)> = HashMap::new();
     for (step, value) in values {
@@ -143,6 +149,7 @@ fn without_repeats(values: Vec<(&Step, DifferingValue)>) -> Vec<DifferingValue> 
             Some(known) => known.more_services = services.len() - 1,
             None => kept.push(value),
         }
+        kept[*place].is_near_difference |= near.contains(&step.service);
     }
     kept
 }
