@@ -125,7 +125,15 @@ const WORDS: &[(&str, &str)] = &[
     ("flag", "the flag, as nodes were started with it"),
     ("accept", "the command that accepts it"),
     ("effect", "what it would do"),
-    ("oldest_day", "spans of earlier days are deleted"),
+    (
+        "bin",
+        "days that are out of sight but still on the disk, with the spans and bytes that the asked node has of them",
+    ),
+    ("first_day", "the first of these days"),
+    ("last_day", "the last of them"),
+    ("until", "when they are deleted, unless their space is needed before"),
+    ("undo", "the command that brings them back"),
+    ("oldest_day", "spans of earlier days are in the bin, or deleted"),
     ("kept_from", "the same day"),
     ("today", "the day from which the cluster counts the age of spans"),
     (

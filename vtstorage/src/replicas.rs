@@ -104,7 +104,7 @@ impl ReplicaStore for Engine {
     }
 
     fn epochs(&self) -> BTreeSet<Epoch> {
-        let view = self.view();
+        let view = self.stored_view();
         let in_heads = view.batches().map(|head| head.batch.epoch);
         in_heads.chain(view.blocks().map(|block| block.epoch())).collect()
     }

@@ -59,6 +59,7 @@ fn stop_at(point: &str, hits: u32, seed: u64) {
             // On a busy machine they would be in the log, which is to be clean.
             .flag("--search.logSlowQueryDuration=0")
             .flag(format!("--retentionPeriod={retention}"))
+            .flag("--retention.binPeriod=0")
     };
     let old = [Load::new(seed, 1, &[6]), Load::new(seed, 2, &[5])];
     let mut server = options("8d").start();

@@ -8,8 +8,10 @@ use super::growth::Sizes;
 use super::stores::{Node, Stores, days};
 use axum::Json;
 use axum::extract::State;
-use common::cluster::Copies;
+use common::cluster::{BinFigures, Copies};
+use common::date::Date;
 use common::telemetry::Metrics;
+use common::time::UnixNanos;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +29,8 @@ pub(super) struct Status {
     counters: Counters,
     retention_days: Option<f64>,
     times: Times,
+    /// `null` where no node has a span in it
+    bin: Option<Bin>,
     nodes: Vec<Node>,
     /// Copies of parts of the spans that are still to be made because there are too few, or to change places
     copies_to_make: usize,
@@ -41,6 +45,33 @@ struct Times {
     latest: Option<String>,
     /// Why this cannot be said now
     error: Option<String>,
+}
+
+/// Days that are out of sight and not deleted yet, of all tenants and nodes: each copy counts.
+#[derive(Serialize)]
+struct Bin {
+    first_day: String,
+    last_day: String,
+    spans: u64,
+    bytes: u64,
+    /// When the first of them are deleted, in nanoseconds since 1970
+    until: String,
+}
+
+impl Bin {
+    fn of(nodes: &[Node]) -> Option<Self> {
+        let all = nodes
+            .iter()
+            .filter_map(|node| node.store?.bin)
+            .reduce(BinFigures::and)?;
+        Some(Self {
+            first_day: Date(all.first_day).to_string(),
+            last_day: Date(all.last_day).to_string(),
+            spans: all.spans,
+            bytes: all.bytes,
+            until: UnixNanos::from_secs(all.until).0.to_string(),
+        })
+    }
 }
 
 /// Something to look after, with the heading of `docs/runbooks.md` that says how.
@@ -60,6 +91,7 @@ pub(super) async fn status(State(api): State<Arc<UiApi>>, call: Call) -> Json<St
         counters: Counters::read(&counters),
         retention_days: api.program.retention().map(days),
         times,
+        bin: Bin::of(&stores.nodes),
         copies_to_make: stores.copies.to_copy,
         copies_to_move: stores.copies.to_move,
         warnings: of_copies(&stores.copies)

@@ -12,6 +12,8 @@ export interface Status {
   retention_days: number | null;
   /** Nanoseconds since 1970, `null` where there is no span. `error` says why they are not known. */
   times: { earliest: string | null; latest: string | null; error: string | null };
+  /** Days (UTC) that are out of sight and not deleted yet. Each copy counts; `until` is in nanoseconds since 1970. */
+  bin: { first_day: string; last_day: string; spans: number; bytes: number; until: string } | null;
   nodes: StoreNode[];
   /** Of parts of the spans: too few, or not where they belong. */
   copies_to_make: number;

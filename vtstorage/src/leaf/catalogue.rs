@@ -27,7 +27,7 @@ fn services(query: &Query) -> Result<BTreeSet<Arc<str>>, StorageError> {
     }
     for head in query.heads() {
         give_way()?;
-        for resource in used(&head.batch, &head.batch.resources, |r| r.resource) {
+        for resource in used(query, &head.batch, &head.batch.resources, |r| r.resource) {
             let resource = read_resource(resource)?;
             let name = resource.service_name();
             if !all.contains(&*name) {
@@ -59,7 +59,7 @@ fn operations(query: &Query, service: &str, kind: Option<SpanKind>) -> Result<BT
             .map(|r| read_resource(r).map(is_service))
             .collect::<Result<_, _>>()?;
         let mut seen = hashbrown::HashSet::new();
-        for row in &batch.rows {
+        for row in shown(query, batch) {
             let wanted = of_service.get(row.resource as usize).copied().unwrap_or_default() && is_of_kind(row.kind);
             if wanted && seen.insert((batch.bytes(row.name), row.kind)) {
                 all.insert(Operation {
@@ -72,14 +72,21 @@ fn operations(query: &Query, service: &str, kind: Option<SpanKind>) -> Result<BT
     Ok(all)
 }
 
+/// The rows of a batch, without those of days in the bin.
+fn shown<'a>(query: &Query, batch: &'a SpanBatch) -> impl Iterator<Item = &'a crate::engine::batch::SpanRow> {
+    let first_start = query.view.first_start;
+    batch.rows.iter().filter(move |row| row.start >= first_start)
+}
+
 /// The resources (or scopes) that rows refer to.
 fn used<'a>(
+    query: &Query,
     batch: &'a SpanBatch,
     origins: &'a [crate::engine::batch::Origin],
     number: impl Fn(&crate::engine::batch::SpanRow) -> u32,
 ) -> impl Iterator<Item = &'a [u8]> {
     let mut used = vec![false; origins.len()];
-    for row in &batch.rows {
+    for row in shown(query, batch) {
         if let Some(used) = used.get_mut(number(row) as usize) {
             *used = true;
         }
@@ -101,7 +108,7 @@ fn attribute_names(query: &Query) -> Result<BTreeSet<(AttrLevel, Arc<str>)>, Sto
     for head in query.heads() {
         give_way()?;
         let batch = &*head.batch;
-        for resource in used(batch, &batch.resources, |r| r.resource) {
+        for resource in used(query, batch, &batch.resources, |r| r.resource) {
             all.extend(
                 read_resource(resource)?
                     .attributes
@@ -109,7 +116,7 @@ fn attribute_names(query: &Query) -> Result<BTreeSet<(AttrLevel, Arc<str>)>, Sto
                     .map(|a| (AttrLevel::Resource, a.key)),
             );
         }
-        for scope in used(batch, &batch.scopes, |r| r.scope) {
+        for scope in used(query, batch, &batch.scopes, |r| r.scope) {
             all.extend(
                 read_scope(scope)?
                     .attributes

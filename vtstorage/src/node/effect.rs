@@ -1,23 +1,123 @@
 //! What a change of settings does, in words for whoever has to decide.
 
 use crate::engine::store::{Engine, KEEPS_ALL};
-use common::cluster::{ClusterState, MemberState};
+use common::cluster::{Bin, ClusterState, Level, MemberState};
 use common::config::Period;
 use common::date::Date;
-use common::time::UnixNanos;
+use std::cmp::Ordering;
+use std::ops::Range;
 
-/// Spans that started on earlier days.
-pub(super) fn spans_before(engine: &Engine, day: u32) -> u64 {
-    let view = engine.view();
-    let earlier = view.partitions().filter(|partition| partition.day < day);
-    let blocks = earlier.flat_map(|partition| &partition.blocks);
-    let in_blocks: u64 = blocks.map(|block| u64::from(block.summary.rows)).sum();
-    let rows = view.batches().flat_map(|batch| &batch.batch.rows);
-    in_blocks + rows.filter(|row| UnixNanos(row.start).day() < day).count() as u64
+/// What a store has now, as far as the words depend on it.
+pub(super) struct Stock<'a> {
+    /// The first day that is shown
+    pub(super) first_day: u32,
+    pub(super) bin: Bin,
+    /// 0 where days are deleted at once
+    pub(super) bin_period: Period,
+    pub(super) is_cluster: bool,
+    /// Counts what this store has of some days
+    pub(super) spans_of: Box<dyn Fn(Range<u32>) -> u64 + Send + Sync + 'a>,
 }
 
-/// Of another state of the cluster. `spans_before` counts what this node has of the days before one.
-pub(super) fn of_change(now: &ClusterState, next: &ClusterState, spans_before: impl Fn(u32) -> u64) -> String {
+impl<'a> Stock<'a> {
+    pub(super) fn of_single(engine: &'a Engine) -> Self {
+        Self {
+            first_day: engine.first_day_kept(),
+            bin: engine.bin(),
+            bin_period: engine.bin_period(),
+            is_cluster: false,
+            spans_of: Box::new(|days| engine.spans_of(&days)),
+        }
+    }
+
+    pub(super) fn of_node(engine: &'a Engine, state: &ClusterState) -> Self {
+        Self {
+            first_day: state.oldest_day,
+            bin: state.bin.clone(),
+            bin_period: match state.level >= Level::BIN {
+                true => engine.bin_period(),
+                false => Period::from_secs(0),
+            },
+            is_cluster: true,
+            spans_of: Box::new(|days| engine.spans_of(&days)),
+        }
+    }
+
+    /// Of another first day that is shown; `None` where it is the same.
+    pub(super) fn of_first_day(&self, day: u32) -> Option<String> {
+        match day.cmp(&self.first_day) {
+            Ordering::Greater => Some(self.of_deletion(day, "the former setting brings them back")),
+            Ordering::Less => Some(self.of_return(day)),
+            Ordering::Equal => None,
+        }
+    }
+
+    /// Of a limit of the disk that leaves room from this day on.
+    pub(super) fn of_limit(&self, day: u32) -> String {
+        if day > self.first_day {
+            let undo = "a higher limit and `vtctl settings kept_from=DAY` bring them back";
+            return self.of_deletion(day, undo);
+        }
+        match day <= self.gone_before() || self.bin.has_days_for_room() {
+            true => "No further span will be deleted now.".into(),
+            false => self.of_emptying(day),
+        }
+    }
+
+    /// Of emptying the bin up to this day.
+    pub(super) fn of_emptying(&self, before: u32) -> String {
+        if before <= self.gone_before() {
+            return "Nothing changes: the bin is empty.".into();
+        }
+        let deleted = self.will_be_deleted(self.gone_before()..before, " at once");
+        format!(
+            "Spans in the bin that started before {} {deleted} Only a backup has them then.",
+            Date(before)
+        )
+    }
+
+    fn of_deletion(&self, first_day: u32, undo: &str) -> String {
+        let (days, period) = (self.first_day..first_day, self.bin_period);
+        let spans = format!("Spans that started before {}", Date(first_day));
+        match period.is_zero() {
+            true => format!(
+                "{spans} {} Only a backup has them then.",
+                self.will_be_deleted(days, " at once")
+            ),
+            false => format!(
+                "{spans} {} They are out of sight at once, and stay in the bin for {period} unless their space is needed: until then \
+                 {undo}. Only a backup has them after that.",
+                self.will_be_deleted(days, "")
+            ),
+        }
+    }
+
+    fn will_be_deleted(&self, days: Range<u32>, when: &str) -> String {
+        let spans = (self.spans_of)(days);
+        match self.is_cluster {
+            true => format!("will be deleted on all storage nodes{when}, {spans} of them on this one."),
+            false => format!("will be deleted{when}: {spans} of them are stored."),
+        }
+    }
+
+    fn of_return(&self, first_day: u32) -> String {
+        let taken = format!("Spans from {} on will be taken again.", Date(first_day));
+        let spans = (self.spans_of)(first_day.max(self.gone_before())..self.first_day);
+        let back = match (self.bin.lots(), self.is_cluster) {
+            ([], _) => String::new(),
+            (_, true) => format!(" Those in the bin come back, {spans} of them on this node."),
+            (_, false) => format!(" Those in the bin come back: {spans}."),
+        };
+        format!("{taken}{back} What was deleted does not come back.")
+    }
+
+    fn gone_before(&self) -> u32 {
+        self.bin.gone_before(self.first_day)
+    }
+}
+
+/// Of another state of the cluster.
+pub(super) fn of_change(now: &ClusterState, next: &ClusterState, stock: &Stock<'_>) -> String {
     let mut effects = Vec::new();
     let retention = |state: &ClusterState| state.settings.retention_seconds;
     if retention(now) != retention(next) {
@@ -31,13 +131,7 @@ pub(super) fn of_change(now: &ClusterState, next: &ClusterState, spans_before: i
         effects.push(format!("Age will be counted from {today} on."));
     }
     let oldest = Date(next.oldest_day);
-    if next.oldest_day > now.oldest_day {
-        effects.push(of_deletion(next.oldest_day, spans_before(next.oldest_day)));
-    } else if next.oldest_day < now.oldest_day {
-        effects.push(format!(
-            "Spans from {oldest} on will be taken again. What was deleted does not come back."
-        ));
-    }
+    effects.extend(stock.of_first_day(next.oldest_day));
     if effects.is_empty() {
         effects.push(format!(
             "Nothing changes: spans are kept for {}, and {oldest} is the first day that is kept.",
@@ -54,15 +148,6 @@ pub(super) fn of_retention(now: u64, next: u64) -> String {
         KEEPS_ALL => format!("Spans will be kept for {next}, not for ever."),
         now => format!("Spans will be kept for {next}, not for {}.", Period::from_secs(now)),
     }
-}
-
-/// Of another first day that is kept in a cluster, where this node has `spans` of earlier ones.
-pub(super) fn of_deletion(first_day: u32, spans: u64) -> String {
-    format!(
-        "Spans that started before {} will be deleted on all storage nodes at once, {spans} of them on this one. Only a backup \
-         has them then.",
-        Date(first_day)
-    )
 }
 
 /// What another number of copies than `before` does.

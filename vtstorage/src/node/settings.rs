@@ -1,7 +1,8 @@
 //! `/cluster/settings`: what holds for the whole cluster, and changing it.
 
 use super::answers::{Status, error, from_state, not_done};
-use super::effect::{self, spans_before};
+use super::bin::{self, BinOrder};
+use super::effect::{self, Stock};
 use super::waiting::{self, Item, ToldWaiting};
 use crate::cluster::{ClusterNode, MOST_COPIES, ProposeError};
 use crate::engine::store::Engine;
@@ -66,7 +67,7 @@ pub(super) fn differing(flags: GivenFlags, settings: &Settings) -> Vec<String> {
 
 /// What waits for an operator, with what it would do to the spans of this node.
 pub(super) fn all_waiting(status: &Status, state: &ClusterState) -> Vec<Item> {
-    waiting::of_cluster(state, |day| spans_before(&status.engine, day))
+    waiting::of_cluster(state, &Stock::of_node(&status.engine, state))
 }
 
 /// What the log has of the settings.
@@ -81,7 +82,7 @@ impl Told {
     /// Logs settings that have changed, flags of this node that differ from them, and what waits for an operator.
     pub(super) fn tell(&mut self, state: &ClusterState, node: NodeId, flags: GivenFlags, engine: &Engine) {
         self.waiting
-            .tell(&waiting::of_cluster(state, |day| spans_before(engine, day)));
+            .tell(&waiting::of_cluster(state, &Stock::of_node(engine, state)));
         let settings = &state.settings;
         if self.settings.as_ref().is_some_and(|before| before != settings) {
             let (copies, retention) = (
@@ -111,10 +112,11 @@ async fn settings(State(status): State<Status>) -> Response {
     from_state(&status, |state| with_waiting(&status, state))
 }
 
-/// The settings, and beside them what flags ask for instead.
+/// The settings, and beside them what flags ask for instead, and what is in the bin.
 fn with_waiting(status: &Status, state: &ClusterState) -> Value {
     let mut answer = settings_json(state);
     answer["waiting"] = json!(all_waiting(status, state));
+    answer["bin"] = json!(bin::of_cluster(state, &status.engine));
     answer
 }
 
@@ -129,6 +131,8 @@ struct Change {
     today: Option<String>,
     /// The first day that is kept, where a disk had no room for it
     kept_from: Option<String>,
+    /// Deletes the days in the bin before their time
+    bin: Option<BinOrder>,
     /// Accepts what a flag asks for: days are deleted until so much of the disk is in use
     max_disk_usage_percent: Option<u8>,
     /// The same of the space that spans take
@@ -145,6 +149,8 @@ impl Change {
             self.retention.as_deref().map(of_retention),
             self.today.as_deref().map(|today| of_today(today, now, clock)),
             self.kept_from.as_deref().map(|from| of_kept_from(from, now)),
+            self.bin
+                .map(|BinOrder::Empty| Ok(Command::EmptyBin { before: now.oldest_day })),
             self.max_disk_usage_percent
                 .map(|percent| of_limit(DiskLimit::Percent(percent), now)),
             self.max_disk_space_usage_bytes
@@ -155,7 +161,7 @@ impl Change {
         match (asked.next(), asked.next()) {
             (Some(command), None) => command,
             _ => Err(
-                "give one of replication_factor, retention, today, kept_from, max_disk_usage_percent and \
+                "give one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
                  max_disk_space_usage_bytes"
                     .into(),
             ),
@@ -188,7 +194,7 @@ pub(super) fn retention_seconds(text: &str) -> Result<u64, String> {
     }
 }
 
-fn day_of(text: &str) -> Result<u32, String> {
+pub(super) fn day_of(text: &str) -> Result<u32, String> {
     let date = text.parse::<Date>();
     date.map(|date| date.0).map_err(|error| error.to_string())
 }
@@ -205,7 +211,7 @@ fn of_today(today: &str, now: &ClusterState, clock: u32) -> Result<Command, Stri
 fn of_kept_from(from: &str, now: &ClusterState) -> Result<Command, String> {
     let from = day_of(from)?;
     match from > now.oldest_day {
-        true => Err(not_kept_from(from, now)),
+        true => Err(not_kept_from(from, now.oldest_day)),
         false => Ok(Command::KeepAgainFrom(from)),
     }
 }
@@ -229,11 +235,11 @@ fn wrong_day(day: u32, today: u32) -> String {
     Refused::WrongDay { day, today }.to_string()
 }
 
-fn not_kept_from(day: u32, now: &ClusterState) -> String {
-    let (day, oldest) = (Date(day), Date(now.oldest_day));
+pub(super) fn not_kept_from(day: u32, oldest: u32) -> String {
+    let (day, oldest) = (Date(day), Date(oldest));
     format!(
         "spans from {oldest} on are kept, and kept_from={day} would not delete any: it is for days before {oldest} that were given \
-         up because a disk was full, and has late spans of them taken again. A shorter retention deletes spans"
+         up because a disk was full, brings them back from the bin, and has late spans of them taken again. A shorter retention deletes spans"
     )
 }
 
@@ -260,7 +266,7 @@ async fn change_settings(State(status): State<Status>, change: Result<Json<Chang
     }
     let next = next.unwrap_or_else(|| ClusterState::clone(&state));
     if change.dry_run {
-        let effect = effect_of(&command, &state, &next, |day| spans_before(&status.engine, day));
+        let effect = effect_of(&command, &state, &next, &Stock::of_node(&status.engine, &state));
         return Json(json!({ "settings": settings_json(&next), "effect": effect })).into_response();
     }
     match propose(&status.cluster, command).await {
@@ -282,16 +288,17 @@ async fn propose(cluster: &ClusterNode, command: Command) -> Result<(), ProposeE
 }
 
 /// What a command does to the spans, and to those of this node.
-fn effect_of(command: &Command, now: &ClusterState, next: &ClusterState, spans_before: impl Fn(u32) -> u64) -> String {
-    let Command::AcceptLimit(accepted) = command else {
-        return effect::of_change(now, next, spans_before);
+fn effect_of(command: &Command, now: &ClusterState, next: &ClusterState, stock: &Stock<'_>) -> String {
+    let accepted = match command {
+        Command::AcceptLimit(accepted) => accepted,
+        Command::EmptyBin { before } => return stock.of_emptying(*before),
+        _ => return effect::of_change(now, next, stock),
     };
     let first_day = now.waiting().into_keys().filter_map(|waiting| match waiting {
         Waiting::DiskLimit { limit, first_day_kept } if limit == *accepted => Some(first_day_kept),
         _ => None,
     });
-    let first_day = first_day.max().unwrap_or_default();
-    effect::of_deletion(first_day, spans_before(first_day))
+    stock.of_limit(first_day.max().unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -321,12 +328,22 @@ mod tests {
 
     /// What a body does.
     fn asked(body: &str) -> Result<String, String> {
+        asked_of(state(), Period::from_secs(0), body)
+    }
+
+    fn asked_of(before: ClusterState, bin_period: Period, body: &str) -> Result<String, String> {
         let change: Change = serde_json::from_str(body).map_err(|error| error.to_string())?;
-        let before = state();
+        let stock = Stock {
+            first_day: before.oldest_day,
+            bin: before.bin.clone(),
+            bin_period,
+            is_cluster: true,
+            spans_of: Box::new(|days| 17 * days.len() as u64),
+        };
         let command = change.command(&before, CLOCK)?;
         let mut after = Some(before.clone());
         apply(&mut after, &command).map_err(|refused| refused.to_string())?;
-        Ok(effect_of(&command, &before, &after.unwrap(), |_| 17))
+        Ok(effect_of(&command, &before, &after.unwrap(), &stock))
     }
 
     #[test]
@@ -360,6 +377,38 @@ mod tests {
         }
         let jump = asked(r#"{"today":"2027-01-20"}"#).unwrap();
         assert!(jump.starts_with("Age will be counted from 2027-01-20 on. Spans that started before 2027-01-12 will"));
+    }
+
+    #[test]
+    fn what_becomes_of_the_bin_is_said_before() {
+        let mut before = state();
+        before.bin.follow(TODAY - 6, TODAY - 3, true);
+        for (body, effect) in [
+            (
+                r#"{"retention":"1d"}"#,
+                "Spans will be kept for 1d, not for 7d. Spans that started before 2026-12-18 will be deleted on all storage nodes, 17 \
+                 of them on this one. They are out of sight at once, and stay in the bin for 12h unless their space is needed: until \
+                 then the former setting brings them back. Only a backup has them after that.",
+            ),
+            (
+                r#"{"kept_from":"2026-12-13"}"#,
+                "Spans from 2026-12-13 on will be taken again. Those in the bin come back, 51 of them on this node. What was deleted \
+                 does not come back.",
+            ),
+            (
+                r#"{"bin":"empty"}"#,
+                "Spans in the bin that started before 2026-12-17 will be deleted on all storage nodes at once, 51 of them on this \
+                 one. Only a backup has them then.",
+            ),
+        ] {
+            let said = asked_of(before.clone(), Period::from_secs(12 * 3_600), body);
+            assert_eq!(said.as_deref(), Ok(effect), "{body}");
+        }
+        assert_eq!(
+            asked(r#"{"bin":"empty"}"#).as_deref(),
+            Ok("Nothing changes: the bin is empty.")
+        );
+        assert!(asked(r#"{"bin":"full"}"#).is_err());
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! `/cluster/settings` of a store that is alone, in the form that the nodes of a cluster have: for how long it keeps spans, and what
-//! its flags would delete and waits for an operator.
+//! `/cluster/settings` of a store that is alone, in the form that the nodes of a cluster have: for how long it keeps spans, what
+//! its flags would delete and waits for an operator, and what is in its bin.
 
 use super::answers::error;
-use super::effect::{of_retention, spans_before};
-use super::settings::{NOT_ASKED, retention_seconds};
+use super::bin::{self, BinOrder};
+use super::effect::{Stock, of_retention};
+use super::settings::{NOT_ASKED, day_of, not_kept_from, retention_seconds};
 use super::waiting::{Item, ToldWaiting, keeps_all};
+use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, KEEPS_ALL};
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -68,11 +70,14 @@ impl SingleSettings {
 
 fn settings_json(single: &SingleSettings) -> Value {
     let engine = &single.engine;
+    let mut bin = bin::of_single(engine);
+    bin.iter_mut().for_each(|days| days.undo.push_str(&single.at));
     json!({
         "retention_seconds": engine.retention().now,
         "today": engine.today().map(|day| Date(day).to_string()),
         "kept_from": Date(engine.first_day_kept()).to_string(),
         "waiting": waiting(single),
+        "bin": bin,
     })
 }
 
@@ -86,7 +91,7 @@ fn waiting(single: &SingleSettings) -> Vec<Item> {
     let limit = engine.asked_limit().filter(|asked| !asked.is_accepted).map(|asked| {
         let (limit, first_day_kept) = (asked.limit, asked.first_day_kept);
         Item {
-            effect: of_deletion(engine, first_day_kept),
+            effect: Stock::of_single(engine).of_limit(first_day_kept),
             ..Item::of(Waiting::DiskLimit { limit, first_day_kept })
         }
     });
@@ -98,23 +103,15 @@ fn waiting(single: &SingleSettings) -> Vec<Item> {
 
 /// What another retention does.
 fn effect_of(engine: &Engine, seconds: u64) -> String {
-    let (now, first_day) = (engine.retention().now, engine.first_day_kept_for(seconds));
+    let now = engine.retention().now;
     let period = match now == seconds {
         true => "Spans are kept for as long as before.".to_owned(),
         false => of_retention(now, seconds),
     };
-    match first_day > engine.first_day_kept() {
-        true => format!("{period} {}", of_deletion(engine, first_day)),
-        false => period,
+    match Stock::of_single(engine).of_first_day(engine.first_day_kept_for(seconds)) {
+        Some(days) => format!("{period} {days}"),
+        None => period,
     }
-}
-
-fn of_deletion(engine: &Engine, first_day: u32) -> String {
-    format!(
-        "Spans that started before {} will be deleted at once: {} of them are stored. Only a backup has them then.",
-        Date(first_day),
-        spans_before(engine, first_day)
-    )
 }
 
 async fn settings(State(single): State<SingleSettings>) -> Response {
@@ -126,6 +123,8 @@ async fn settings(State(single): State<SingleSettings>) -> Response {
 #[serde(deny_unknown_fields, default)]
 struct Change {
     retention: Option<String>,
+    kept_from: Option<String>,
+    bin: Option<BinOrder>,
     max_disk_usage_percent: Option<u8>,
     max_disk_space_usage_bytes: Option<ByteSize>,
     /// Only say what would come of it
@@ -133,25 +132,72 @@ struct Change {
 }
 
 /// What it comes to.
+#[derive(Clone, Copy)]
 enum Order {
     Keep { seconds: u64 },
+    KeepAgainFrom(u32),
+    EmptyBin { before: u32 },
     Accept(DiskLimit),
 }
 
 impl Change {
-    fn order(&self) -> Result<Order, String> {
-        match (
-            &self.retention,
-            self.max_disk_usage_percent,
-            self.max_disk_space_usage_bytes,
-        ) {
-            (Some(retention), None, None) => {
-                let seconds = retention_seconds(retention)?;
-                Ok(Order::Keep { seconds })
+    fn order(&self, first_day: u32) -> Result<Order, String> {
+        let keep = |retention| retention_seconds(retention).map(|seconds| Order::Keep { seconds });
+        let again = |from| match day_of(from)? {
+            day if day > first_day => Err(not_kept_from(day, first_day)),
+            day => Ok(Order::KeepAgainFrom(day)),
+        };
+        let mut asked = [
+            self.retention.as_deref().map(keep),
+            self.kept_from.as_deref().map(again),
+            self.bin
+                .map(|BinOrder::Empty| Ok(Order::EmptyBin { before: first_day })),
+            self.max_disk_usage_percent
+                .map(|percent| Ok(Order::Accept(DiskLimit::Percent(percent)))),
+            self.max_disk_space_usage_bytes
+                .map(|bytes| Ok(Order::Accept(DiskLimit::Bytes(bytes.bytes())))),
+        ]
+        .into_iter()
+        .flatten();
+        match (asked.next(), asked.next()) {
+            (Some(order), None) => order,
+            _ => Err(
+                "give one of retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes".into(),
+            ),
+        }
+    }
+}
+
+impl Order {
+    /// What it does, or why it cannot be meant.
+    fn effect(self, engine: &Engine) -> Result<String, &'static str> {
+        let stock = Stock::of_single(engine);
+        Ok(match self {
+            Self::Keep { seconds } => effect_of(engine, seconds),
+            Self::KeepAgainFrom(day) => {
+                let first_day = day.max(engine.first_day_by_age());
+                let unchanged = || "Nothing changes: no such day is in the bin for a limit of the disk.".to_owned();
+                stock
+                    .of_first_day(first_day.min(stock.first_day))
+                    .unwrap_or_else(unchanged)
             }
-            (None, Some(percent), None) => Ok(Order::Accept(DiskLimit::Percent(percent))),
-            (None, None, Some(bytes)) => Ok(Order::Accept(DiskLimit::Bytes(bytes.bytes()))),
-            _ => Err("give one of retention, max_disk_usage_percent and max_disk_space_usage_bytes".into()),
+            Self::EmptyBin { before } => stock.of_emptying(before),
+            Self::Accept(limit) => {
+                let asked = engine.asked_limit().filter(|asked| asked.limit == limit);
+                stock.of_limit(asked.ok_or(NOT_ASKED)?.first_day_kept)
+            }
+        })
+    }
+
+    async fn carry_out(self, engine: &Engine) -> Result<(), StorageError> {
+        match self {
+            Self::Keep { seconds } => engine.decide_retention(seconds).await,
+            Self::KeepAgainFrom(day) => engine.keep_again_from(day).await,
+            Self::EmptyBin { before } => engine.empty_bin(before).await,
+            Self::Accept(_) => {
+                engine.accept_limits().await?;
+                engine.maintain().await
+            }
         }
     }
 }
@@ -159,7 +205,7 @@ impl Change {
 async fn change(State(single): State<SingleSettings>, change: Result<Json<Change>, JsonRejection>) -> Response {
     let engine = &*single.engine;
     let (change, order) = match change {
-        Ok(Json(change)) => match change.order() {
+        Ok(Json(change)) => match change.order(engine.first_day_kept()) {
             Ok(order) => (change, order),
             Err(why) => return error(StatusCode::BAD_REQUEST, why),
         },
@@ -171,26 +217,15 @@ async fn change(State(single): State<SingleSettings>, change: Result<Json<Change
             return error(StatusCode::BAD_REQUEST, why);
         }
     };
-    let asked = engine.asked_limit();
-    let effect = match &order {
-        Order::Keep { seconds } => effect_of(engine, *seconds),
-        Order::Accept(limit) => match asked.filter(|asked| asked.limit == *limit) {
-            Some(asked) => of_deletion(engine, asked.first_day_kept),
-            None => return error(StatusCode::BAD_REQUEST, NOT_ASKED),
-        },
+    let effect = match order.effect(engine) {
+        Ok(effect) => effect,
+        Err(why) => return error(StatusCode::BAD_REQUEST, why),
     };
     if change.dry_run {
         return Json(json!({ "settings": settings_json(&single), "effect": effect })).into_response();
     }
     tracing::warn!("an operator changes the settings. {effect}");
-    let done = match order {
-        Order::Keep { seconds } => engine.decide_retention(seconds).await,
-        Order::Accept(_) => match engine.accept_limits().await {
-            Ok(()) => engine.maintain().await,
-            failed => failed,
-        },
-    };
-    match done {
+    match order.carry_out(engine).await {
         Ok(()) => Json(settings_json(&single)).into_response(),
         Err(why) => error(StatusCode::SERVICE_UNAVAILABLE, why),
     }
@@ -235,17 +270,32 @@ mod tests {
             waiting[0].accept,
             "vtctl settings retention=3d --yes --addr 127.0.0.1:10428"
         );
-        let deleted = format!(
-            "Spans that started before {} will be deleted at once: 10 of",
-            Date(TODAY - 3)
-        );
+        let deleted = format!("Spans that started before {} will be deleted: 10 of", Date(TODAY - 3));
         assert!(waiting[0].effect.contains(&deleted), "{waiting:?}");
         let (status, answer) = asked(&engine, r#"{"retention":"3d","dry_run":true}"#).await;
         assert_eq!((status, &answer["effect"]), (StatusCode::OK, &json!(waiting[0].effect)));
         assert_eq!(engine.retention().now, 30 * DAY);
         let (status, answer) = asked(&engine, r#"{"retention":"3d"}"#).await;
         assert_eq!((status, &answer["waiting"]), (StatusCode::OK, &json!([])));
-        assert_eq!((engine.retention().now, spans_before(&engine, TODAY)), (3 * DAY, 0));
+        assert_eq!((engine.retention().now, engine.view().blocks().count()), (3 * DAY, 0));
+        let binned = &answer["bin"][0];
+        assert_eq!(binned["first_day"], Date(TODAY - 20).to_string());
+        assert_eq!(
+            binned["until"],
+            format!("{}T00:00:00Z", Date(TODAY + 1)),
+            "12 hours after noon"
+        );
+        assert_eq!(
+            binned["undo"],
+            "vtctl settings retention=20d --yes --addr 127.0.0.1:10428"
+        );
+        let (_, answer) = asked(&engine, r#"{"retention":"20d","dry_run":true}"#).await;
+        assert!(
+            answer["effect"].to_string().contains("Those in the bin come back: 10."),
+            "{answer}"
+        );
+        let (_, answer) = asked(&engine, r#"{"bin":"empty"}"#).await;
+        assert_eq!((&answer["bin"], engine.stats().partitions), (&json!([]), 0));
     }
 
     #[tokio::test]
@@ -255,6 +305,7 @@ mod tests {
         for wrong in [
             "{}",
             r#"{"retention":"5h"}"#,
+            r#"{"kept_from":"2100-01-01"}"#,
             r#"{"max_disk_usage_percent":90}"#,
             r#"{"retention":"3d","max_disk_usage_percent":90}"#,
         ] {

@@ -2,6 +2,7 @@
 //! state. And `/internal/digest`: what this node holds of each slot.
 
 use super::answers::{Status, error, from_state};
+use super::bin;
 use super::copies::{addr, copies_json, ids, warnings};
 use super::in_sync::lacks_voters;
 use super::moves::moves_router;
@@ -117,6 +118,7 @@ async fn overview(State(status): State<Status>) -> Response {
             "flags_that_differ": differing(status.flags, &state.settings),
             "waiting": all_waiting(&status, state),
             "oldest_day": state.oldest_day,
+            "bin": bin::of_cluster(state, &status.engine),
             "left": node.left(),
             "note": note(&status),
             "warnings": warnings(state),

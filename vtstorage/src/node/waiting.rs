@@ -1,7 +1,7 @@
 //! What waits for an operator, as `/cluster/settings`, `/cluster/status`, the log and the metrics show it: what flags ask for, what it
 //! would delete, and the command that accepts it.
 
-use super::effect;
+use super::effect::{self, Stock};
 use crate::engine::store::KEEPS_ALL;
 use common::cluster::{ClusterState, Command, DiskLimit, Settings, Waiting, apply};
 use common::config::{ByteSize, Period};
@@ -56,13 +56,13 @@ impl Item {
     }
 }
 
-/// All that waits in a cluster. `spans_before` counts what this node has of the days before one.
-pub(super) fn of_cluster(state: &ClusterState, spans_before: impl Fn(u32) -> u64) -> Vec<Item> {
+/// All that waits in a cluster.
+pub(super) fn of_cluster(state: &ClusterState, stock: &Stock<'_>) -> Vec<Item> {
     let item = |(waiting, nodes): (Waiting, Vec<_>)| {
         let members = nodes.iter().filter_map(|node| state.member(*node));
         Item {
             addrs: members.map(|member| member.addr.clone()).collect(),
-            effect: effect_of(waiting, state, &spans_before),
+            effect: effect_of(waiting, state, stock),
             ..Item::of(waiting)
         }
     };
@@ -82,20 +82,18 @@ pub(super) fn keeps_all() -> Item {
     }
 }
 
-fn effect_of(waiting: Waiting, now: &ClusterState, spans_before: impl Fn(u32) -> u64) -> String {
+fn effect_of(waiting: Waiting, now: &ClusterState, stock: &Stock<'_>) -> String {
     let command = match waiting {
         Waiting::Copies(replication_factor) => Command::SetSettings(Settings {
             replication_factor,
             ..now.settings.clone()
         }),
         Waiting::Retention { seconds } => Command::SetRetention { seconds },
-        Waiting::DiskLimit { first_day_kept, .. } => {
-            return effect::of_deletion(first_day_kept, spans_before(first_day_kept));
-        }
+        Waiting::DiskLimit { first_day_kept, .. } => return stock.of_limit(first_day_kept),
     };
     let mut next = Some(now.clone());
     match apply(&mut next, &command) {
-        Ok(_) => next.map_or_else(String::new, |next| effect::of_change(now, &next, spans_before)),
+        Ok(_) => next.map_or_else(String::new, |next| effect::of_change(now, &next, stock)),
         Err(refused) => refused.to_string(),
     }
 }

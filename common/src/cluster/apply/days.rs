@@ -1,11 +1,11 @@
 //! What commands about the days that are kept mean. Pure, as [`crate::cluster::apply`] is.
 //!
 //! Two things delete days: age, counted from the day that the storage nodes agree on, and disks without room. The later of
-//! both is [`ClusterState::oldest_day`].
+//! both is [`ClusterState::oldest_day`]. Days before it pass through the bin.
 
-use crate::cluster::ClusterState;
-use crate::cluster::state::event::Event;
+use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::Refused;
+use crate::cluster::{Bin, ClusterState, Level};
 use crate::date::Date;
 
 /// Gives up days for want of room.
@@ -44,8 +44,8 @@ pub(super) fn set_today(state: &mut ClusterState, day: u32, is_jump: bool) -> Re
 }
 
 /// To be called when anything has changed that the oldest day depends on. It may become an earlier one, after a clock was set
-/// right or for a longer retention: then spans of the days between are taken again. A node that was away while they were
-/// deleted may still have some of them; that does no harm.
+/// right or for a longer retention: then the days between come out of the bin, and their spans are taken again. A node that
+/// was away while they were deleted may still have some of them; that does no harm.
 pub(super) fn recount(state: &mut ClusterState) -> Vec<Event> {
     // Before the nodes agree on a day, what they have deleted is all that is known.
     let Some(today) = state.today else { return Vec::new() };
@@ -70,12 +70,33 @@ fn set_with_room(state: &mut ClusterState, day: u32) -> Vec<Event> {
     }
 }
 
-/// Also drops the entries of the history of which nothing is left.
+/// Ages or empties the bin.
+pub(super) fn change_bin(state: &mut ClusterState, change: impl FnOnce(&mut Bin)) -> Vec<Event> {
+    let before = state.bin.clone();
+    change(&mut state.bin);
+    let is_changed = state.bin != before;
+    if is_changed {
+        forget_history(state);
+    }
+    when(is_changed, Event::GoneBefore(state.gone_before()))
+}
+
 fn set_oldest(state: &mut ClusterState, day: u32) -> Vec<Event> {
     if day == state.oldest_day {
         return Vec::new();
     }
-    state.oldest_day = day;
+    let was = std::mem::replace(&mut state.oldest_day, day);
+    // Members of earlier releases delete at once, and all have to have the same spans.
+    if state.level >= Level::BIN {
+        state.bin.follow(was, day, day == state.oldest_day_with_room);
+    }
+    forget_history(state);
+    vec![Event::OldestDay(day)]
+}
+
+/// Drops the entries of the history of which nothing is left, not even in the bin: without them nobody would know who has its days.
+fn forget_history(state: &mut ClusterState) {
+    let day = state.gone_before();
     for history in &mut state.placement.slots {
         let gone = history
             .iter()
@@ -84,13 +105,13 @@ fn set_oldest(state: &mut ClusterState, day: u32) -> Vec<Event> {
             .map_or(0, |at| at + 1);
         history.drain(..gone);
     }
-    vec![Event::OldestDay(day)]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{ClusterId, Command, Settings, apply};
+    use crate::cluster::{BinTime, ClusterId, Command, NodeId, Placement, PlacementEntry, Settings, Slot, apply};
+    use crate::ids::Epoch;
 
     const TODAY: u32 = 20_000;
     const DAY: u64 = 86_400;
@@ -133,6 +154,65 @@ mod tests {
         assert_eq!(oldest(&mut state, &[Command::KeepAgainFrom(0)]), TODAY - 7);
         let longer = Command::SetRetention { seconds: 30 * DAY };
         assert_eq!(oldest(&mut state, &[longer]), TODAY - 30);
+    }
+
+    /// Keeps a week, has an empty bin, and changed the owners of its slot five days ago.
+    fn moved(level: Level) -> Option<ClusterState> {
+        let mut state = cluster();
+        oldest(&mut state, &[today(TODAY)]);
+        let mut placement = Placement::new(vec![vec![NodeId(1)]]);
+        placement.slots[0].push(PlacementEntry {
+            from: Epoch(2),
+            replicas: vec![NodeId(2)],
+            after_day: TODAY - 5,
+            lost: 0,
+        });
+        state.map(|state| ClusterState {
+            level,
+            placement,
+            ..state
+        })
+    }
+
+    /// Carries out commands; the first day on the disks then, and the length of the history.
+    fn stored(state: &mut Option<ClusterState>, commands: &[Command]) -> (u32, usize) {
+        oldest(state, commands);
+        let state = state.as_ref().unwrap();
+        (state.gone_before(), state.placement.history(Slot(0)).len())
+    }
+
+    fn keep(days: u64) -> Command {
+        Command::SetRetention { seconds: days * DAY }
+    }
+
+    #[test]
+    fn days_and_their_history_stay_in_the_bin_until_their_time_is_over() {
+        let age = |passed| {
+            Command::AgeBin(BinTime {
+                passed,
+                period: 60,
+                clock: 0,
+            })
+        };
+        let mut state = moved(Level::BIN);
+        assert_eq!(stored(&mut state, &[keep(1), age(600), age(59)]), (TODAY - 8, 2));
+        assert_eq!(stored(&mut state, &[keep(7), age(600)]), (TODAY - 8, 2));
+        assert_eq!(stored(&mut state, &[keep(1), age(0), age(60)]), (TODAY - 2, 1));
+    }
+
+    #[test]
+    fn emptying_the_bin_takes_no_day_that_is_shown() {
+        let empty = |before| Command::EmptyBin { before };
+        let mut state = moved(Level::BIN);
+        assert_eq!(stored(&mut state, &[keep(1), empty(TODAY - 6)]), (TODAY - 6, 2));
+        assert_eq!(stored(&mut state, &[empty(u32::MAX)]), (TODAY - 2, 1));
+        assert_eq!(apply(&mut state, &empty(u32::MAX)).unwrap().events, []);
+    }
+
+    #[test]
+    fn there_is_no_bin_while_a_member_may_not_know_it() {
+        let mut state = moved(Level::GUARDED);
+        assert_eq!(stored(&mut state, &[keep(1)]), (TODAY - 2, 1));
     }
 
     #[test]

@@ -18,6 +18,34 @@ pub struct StoreFigures {
     pub damaged: u32,
     /// It takes no spans, as the disk is nearly full
     pub is_read_only: bool,
+    /// What of all this is in the bin; `None` where that has no spans
+    pub bin: Option<BinFigures>,
+}
+
+/// What a store has of days in the bin. Days count from 1970-01-01, UTC.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct BinFigures {
+    /// The first and the last day that it has spans of
+    pub first_day: u32,
+    pub last_day: u32,
+    pub spans: u64,
+    pub bytes: u64,
+    /// When the first of them are deleted, in seconds since 1970
+    pub until: u64,
+}
+
+impl BinFigures {
+    /// Of both together.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            first_day: self.first_day.min(other.first_day),
+            last_day: self.last_day.max(other.last_day),
+            spans: self.spans.saturating_add(other.spans),
+            bytes: self.bytes.saturating_add(other.bytes),
+            until: self.until.min(other.until),
+        }
+    }
 }
 
 impl StoreFigures {

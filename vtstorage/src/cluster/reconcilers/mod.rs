@@ -1,6 +1,7 @@
 //! What a node does for as long as it is a member, and what it does while it is the leader. Each loop goes by the state
 //! as it is now: whatever a former leader left undone is found again.
 
+mod bin;
 mod day;
 mod departures;
 mod forgotten;
@@ -70,6 +71,7 @@ pub(super) async fn lead(core: Arc<Core>) {
         let mut lifter = marks::MarkReconciler::default();
         let mut mover = moves::MoveReconciler::default();
         let mut forgotten = forgotten::ForgottenReconciler::default();
+        let mut bin = bin::BinReconciler::default();
         loop {
             sleep(LOOK).await;
             match core.state() {
@@ -78,6 +80,7 @@ pub(super) async fn lead(core: Arc<Core>) {
                     lifter.step(&core, &state).await;
                     mover.step(&core, &state).await;
                     forgotten.step(&core, &state).await;
+                    bin.step(&core, &state).await;
                 }
                 _ => break,
             }

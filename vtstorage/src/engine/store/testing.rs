@@ -242,7 +242,7 @@ pub(crate) fn entries(engine: &Engine, family: &str) -> Vec<(Vec<u8>, Vec<u8>)> 
 /// Asserts that RocksDB holds what the view says and nothing else: chunks of its blocks, index entries of its blocks,
 /// live partitions; and a log of what is in heads.
 pub(crate) fn assert_sound(engine: &Engine) {
-    let view = engine.view();
+    let view = engine.stored_view();
     let meta = entries(engine, families::META)
         .into_iter()
         .filter(|(key, _)| key[0] != b'm');

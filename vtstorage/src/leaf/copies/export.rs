@@ -40,14 +40,16 @@ impl Leaf<'_> {
 
     /// As [`Self::export`], of one day (since 1970-01-01, UTC) if any.
     pub fn export_of(self, extent: Extent, day: Option<u32>) -> Exports {
-        let (view, damaged) = self.0.view_of(day.map_or(TimeRange::ALL, range_of), Some(&extent));
+        let (view, damaged) = self
+            .0
+            .stored_view_of(day.map_or(TimeRange::ALL, range_of), Some(&extent));
         self.begin_export(extent, view, day, damaged)
     }
 
     /// As [`Self::export`], at least of what came since a time, for a replica whose log has lost that. What this store
     /// has lost itself is no obstacle: after a power cut each replica gives the others what it has.
     pub fn export_since(self, extent: Extent, since: UnixNanos) -> Exports {
-        let mut view = self.0.view();
+        let mut view = self.0.stored_view();
         view.keep_blocks_from(self.0.first_block_since(since));
         self.begin_export(extent, view, None, false)
     }

@@ -59,7 +59,7 @@ impl DaySpans {
 impl Leaf<'_> {
     /// How many parts the slots are to be cut into, so that one part's spans of a day can be known at a time.
     pub fn portions(self, day: u32, slots: u16) -> u16 {
-        let view = self.0.view();
+        let view = self.0.stored_view();
         portions_of(&view, view.blocks().filter(|block| block.day == day), slots)
     }
 
@@ -68,7 +68,7 @@ impl Leaf<'_> {
     /// # Errors
     /// When a block cannot be read that was not known as damaged.
     pub async fn known(self, day: u32, extent: Extent) -> Result<DaySpans, StorageError> {
-        let (view, finder) = (self.0.view(), self.0.block_finder());
+        let (view, finder) = (self.0.stored_view(), self.0.block_finder());
         background::done(move || known(&view, day, extent, &|block, why| finder.unreadable(block, why))).await
     }
 

@@ -29,14 +29,14 @@ impl Leaf<'_> {
     /// How many parts the slots are to be cut into, so that one part's spans that came since a time can be known at
     /// once.
     pub fn portions_since(self, since: UnixNanos, slots: u16) -> u16 {
-        let mut view = self.0.view();
+        let mut view = self.0.stored_view();
         view.keep_blocks_from(self.0.first_block_since(since));
         portions_of(&view, view.blocks(), slots)
     }
 
     /// What is stored now in the extent.
     pub fn stored(self, extent: Extent) -> Stored {
-        let (view, extent) = (self.0.view(), RowExtent::new(extent));
+        let (view, extent) = (self.0.stored_view(), RowExtent::new(extent));
         let mut known = DaySpans::default();
         Identities::new(None, adding_to(&mut known)).visit_heads(&view, &extent);
         Stored {

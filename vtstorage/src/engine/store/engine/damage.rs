@@ -24,11 +24,18 @@ impl Engine {
         self.inner.damages.concern(range, extent)
     }
 
-    /// What is stored now, and whether of what is asked for something is missing in it.
+    /// What queries see now, and whether of what is asked for something is missing in it. Damage in the bin is none of theirs.
     pub fn view_of(&self, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
+        let (mut view, lacks) = self.stored_view_of(self.kept_of(range), extent);
+        view.keep_from(self.inner.retention_floor.first_day());
+        (view, lacks)
+    }
+
+    /// The same with the days in the bin.
+    pub fn stored_view_of(&self, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
         let damages = &self.inner.damages;
         let (generation, before) = (damages.generation(), self.lacks_damaged(range, extent));
-        let view = self.view();
+        let view = self.stored_view();
         // What was put aside or brought back meanwhile may be missing in this view only.
         (view, before || damages.generation() != generation)
     }

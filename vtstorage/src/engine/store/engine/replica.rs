@@ -7,7 +7,7 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::hints::HintStore;
 use crate::engine::store::upkeep::discard::rows_within;
-use common::cluster::{Extent, Placement, ReplicaWrite};
+use common::cluster::{Bin, Extent, Placement, ReplicaWrite};
 use common::contract::WriteError;
 use common::span::repeats::Sameness;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -65,14 +65,19 @@ impl Engine {
     /// # Errors
     /// When a block cannot be read.
     pub async fn rows_within(&self, extent: Extent) -> Result<u64, StorageError> {
-        let view = self.view();
+        let view = self.stored_view();
         blocking(move || rows_within(&view, &extent)).await
     }
 
-    /// The cluster keeps this day and later ones, and counts age from `today` if it has agreed on that. Earlier days are out
-    /// of sight at once, and soon deleted.
+    /// As [`Self::keep_days`] with an empty bin.
     pub fn keep_from(&self, day: u32, today: Option<u32>) {
-        self.inner.retention_floor.agree(day);
+        self.keep_days(day, Bin::default(), today);
+    }
+
+    /// The cluster keeps this day and later ones, and counts age from `today` if it has agreed on that. Earlier days are out
+    /// of sight at once, and soon deleted unless they are in the bin.
+    pub fn keep_days(&self, day: u32, bin: Bin, today: Option<u32>) {
+        self.inner.retention_floor.agree(day, bin);
         self.inner.day.set(today);
     }
 
@@ -81,8 +86,8 @@ impl Engine {
         self.inner.retention_floor.first_with_room()
     }
 
-    /// The part of a range of time that is kept.
-    pub(crate) fn kept_of(&self, range: TimeRange) -> TimeRange {
+    /// The part of a range of time that is shown.
+    pub fn kept_of(&self, range: TimeRange) -> TimeRange {
         let start = u64::from(self.inner.retention_floor.first_day()) * NANOS_PER_DAY;
         TimeRange::new(range.start.max(UnixNanos(start)), range.end)
     }

@@ -354,6 +354,7 @@ impl Heads {
             heads: sealed.chain([state.open.list.clone()]).collect(),
             partitions: state.partitions.clone(),
             revision: state.revision,
+            first_start: 0,
         }
     }
 

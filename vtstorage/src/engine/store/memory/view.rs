@@ -140,6 +140,8 @@ pub struct View {
     pub(crate) heads: Vec<HeadList>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) revision: Revision,
+    /// Spans that start earlier are left out, in nanoseconds: heads have rows of any day
+    pub(crate) first_start: u64,
 }
 
 impl View {
@@ -148,10 +150,18 @@ impl View {
         Some(block.superseded.at(self.revision, block.summary.rows)?.others())
     }
 
-    /// The same of a head batch.
+    /// The same of a head batch, without those of days that are left out.
     pub fn current_rows_of_head(&self, head: &HeadBatch) -> Option<RowSet> {
         let rows = head.batch.rows.len() as u32;
-        Some(head.superseded.at(self.revision, rows)?.others())
+        let mut hidden = head.superseded.at(self.revision, rows);
+        if head.min_start < self.first_start {
+            let hidden = hidden.get_or_insert_with(|| RowSet::empty(rows));
+            let early = (0..)
+                .zip(&head.batch.rows)
+                .filter(|(_, row)| row.start < self.first_start);
+            early.for_each(|(number, _)| hidden.insert(number));
+        }
+        Some(hidden?.others())
     }
 
     /// The blocks of the days that a range of time touches, and no heads.
@@ -161,12 +171,14 @@ impl View {
             heads: Vec::new(),
             partitions: Arc::new(days.collect()),
             revision: self.revision,
+            first_start: self.first_start,
         }
     }
 
     /// The batches that are not in blocks yet: of all tenants and days, in the order in which they came.
     pub fn batches(&self) -> impl Iterator<Item = &HeadBatch> {
-        self.heads.iter().flat_map(HeadList::iter)
+        let all = self.heads.iter().flat_map(HeadList::iter);
+        all.filter(|head| head.max_start >= self.first_start)
     }
 
     /// The newest day that there are spans of, in days since 1970-01-01, UTC; 0 where there are none.
@@ -193,8 +205,9 @@ impl View {
                 .any(|batch| of_day(batch.min_start) || of_day(batch.max_start))
     }
 
-    /// Leaves out blocks of earlier days.
+    /// Leaves out the spans of earlier days.
     pub(crate) fn keep_from(&mut self, day: u32) {
+        self.first_start = u64::from(day).saturating_mul(NANOS_PER_DAY);
         if self.partitions.first_key_value().is_some_and(|(first, _)| *first < day) {
             let kept = self.partitions.range(day..);
             self.partitions = Arc::new(kept.map(|(day, view)| (*day, view.clone())).collect());
@@ -264,6 +277,7 @@ impl View {
             heads: vec![list],
             partitions: Arc::new(days.into_iter().map(partition).collect()),
             revision: Revision::FIRST,
+            first_start: 0,
         }
     }
 }

@@ -16,6 +16,15 @@ pub(crate) fn headroom(total: u64, max_percent: u8) -> u64 {
     }
 }
 
+/// The bin leaves so much free at most. It lasts until a cluster has emptied it, however fast spans come.
+const MOST_BESIDE_BIN: u64 = 2 << 30;
+
+/// How many bytes more have to be free for the bin to stay, where writes are refused below `floor` free bytes.
+pub(crate) fn shortage(disk: DiskSpace, floor: u64) -> u64 {
+    let margin = (disk.total / 20).min(MOST_BESIDE_BIN);
+    floor.saturating_add(margin).saturating_sub(disk.free)
+}
+
 /// The room for `data` bytes of spans, which lie on the disk already, as `hints` do. `headroom` is to stay free.
 pub(crate) fn room(disk: DiskSpace, data: u64, hints: u64, bounds: Bounds, headroom: u64) -> Room {
     let used = disk.total.saturating_sub(disk.free);

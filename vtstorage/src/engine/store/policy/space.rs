@@ -41,11 +41,20 @@ pub(crate) struct DaySize {
     pub(crate) held: u64,
 }
 
+impl DaySize {
+    /// What becomes free when the day is dropped.
+    fn frees(&self) -> u64 {
+        self.bytes.saturating_sub(self.held)
+    }
+}
+
 /// What takes space now.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Usage<'a> {
     /// In ascending order
     pub(crate) days: &'a [DaySize],
+    /// Earlier days are in the bin
+    pub(crate) first_shown: u32,
     pub(crate) disk: DiskSpace,
     /// Bytes of hints. They are delivered or given up soon, and no day has to make room for them
     pub(crate) hints: u64,
@@ -97,7 +106,8 @@ struct Chosen {
 }
 
 impl SpaceKeeper {
-    /// The days to drop, the oldest ones.
+    /// The days to drop, the oldest ones. While there are any in the bin, it is only these: whether a day that is shown has to go is
+    /// known when their space is free.
     ///
     /// # Errors
     /// Where days should go, and it would be of no use.
@@ -113,6 +123,9 @@ impl SpaceKeeper {
         if self.has_freed_nothing(usage) {
             return Err(Useless::NotFreed);
         }
+        if !usage.bin().is_empty() {
+            return Ok(self.choose_of_bin(usage, excess));
+        }
         let (mut freed, mut surplus, mut passed) = (0, Vec::new(), Vec::new());
         for size in usage.droppable() {
             if excess == 0 {
@@ -126,7 +139,7 @@ impl SpaceKeeper {
             }
             // A day without files goes along with a later one that has some.
             passed.push(size.day);
-            let free = size.bytes - size.held;
+            let free = size.frees();
             if free > 0 {
                 surplus.append(&mut passed);
                 (freed, excess) = (freed + free, excess.saturating_sub(free));
@@ -138,6 +151,18 @@ impl SpaceKeeper {
             others: usage.others(),
         });
         Ok(surplus)
+    }
+
+    /// Also days that free nothing, as a snapshot has them: they would stand in the way of later ones that do.
+    fn choose_of_bin(&mut self, usage: Usage<'_>, excess: u64) -> Vec<u32> {
+        let days = usage.of_bin(excess);
+        let bytes = days.iter().map(DaySize::frees).sum();
+        self.chosen = days.last().filter(|_| bytes > 0).map(|last| Chosen {
+            last: last.day,
+            bytes,
+            others: usage.others(),
+        });
+        days.iter().map(|size| size.day).collect()
     }
 
     /// Notes whether dropping days is of no use. Whether that is news.
@@ -170,6 +195,38 @@ impl<'a> Usage<'a> {
     /// Whether no day has to make room.
     pub(crate) fn is_within(&self, bounds: Bounds) -> bool {
         matches!(self.excess(bounds), Ok(0))
+    }
+
+    /// As if the bin were empty.
+    pub(crate) fn without_bin(self) -> Self {
+        let bin = self.bin();
+        Self {
+            days: self.days.get(bin.len()..).unwrap_or_default(),
+            disk: self.disk.freed(bin.iter().map(DaySize::frees).sum()),
+            ..self
+        }
+    }
+
+    /// Up to which day the bin is to be emptied for so many bytes, as far as that frees any.
+    pub(crate) fn last_of_bin_to_free(&self, bytes: u64) -> Option<u32> {
+        let last = self.of_bin(bytes).iter().rfind(|size| size.frees() > 0);
+        last.map(|size| size.day)
+    }
+
+    fn bin(&self) -> &'a [DaySize] {
+        let binned = self.days.partition_point(|size| size.day < self.first_shown);
+        self.days.get(..binned).unwrap_or_default()
+    }
+
+    /// The oldest days of the bin that free so many bytes, or all.
+    fn of_bin(&self, bytes: u64) -> &'a [DaySize] {
+        let (bin, mut freed) = (self.bin(), 0_u64);
+        let needed = bin.iter().take_while(|size| {
+            let is_needed = freed < bytes;
+            freed = freed.saturating_add(size.frees());
+            is_needed
+        });
+        bin.get(..needed.count()).unwrap_or_default()
     }
 
     fn own(&self) -> u64 {
@@ -262,6 +319,7 @@ mod tests {
     fn usage(days: &[DaySize], free: u64) -> Usage<'_> {
         Usage {
             days,
+            first_shown: 0,
             disk: DiskSpace { free, total: 1_000 },
             hints: 0,
             today: 109,

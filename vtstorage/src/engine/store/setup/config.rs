@@ -38,6 +38,12 @@ pub struct StorageConfig {
     #[arg(skip = true)]
     pub retention_is_given: bool,
 
+    /// How long days stay in the bin: they are out of sight but still on the disk, so that a longer retention brings them
+    /// back. Only the time counts in which the program runs. They are deleted earlier if their space is needed. In a
+    /// cluster, the flag of the leader counts: give all storage nodes the same one. 0: delete at once
+    #[arg(long = "retention.binPeriod", default_value = "12h")]
+    pub retention_bin_period: Period,
+
     /// Reject spans that start further in the future than this
     #[arg(long = "futureRetention", default_value = "2d")]
     pub future_retention: Period,

@@ -12,6 +12,14 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
+    /// As it would be without so many bytes of files.
+    pub(crate) fn freed(self, bytes: u64) -> Self {
+        Self {
+            free: self.free.saturating_add(bytes).min(self.total),
+            ..self
+        }
+    }
+
     /// Of the file system that `path` lies on.
     pub fn of(path: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;

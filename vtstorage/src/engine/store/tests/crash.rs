@@ -32,7 +32,7 @@ async fn work(dir: &Path, failpoints: Failpoints, logged_block: usize) -> Work {
         now: Arc::new(move || UnixNanos(clock.load(Ordering::SeqCst))),
         ..environment()
     };
-    let Ok(engine) = Engine::open_in(config(dir, &[]), environment) else {
+    let Ok(engine) = Engine::open_in(config(dir, &["--retention.binPeriod=0"]), environment) else {
         return Work::default();
     };
     let mut work = Work::default();

@@ -1,125 +1,20 @@
 //! Days: many at once, and their end.
 
 use super::Engine;
+use super::world::{World, count, days, on_days};
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::setup::disk_space::DiskSpace;
 use crate::engine::store::setup::environment::Environment;
 use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
 use crate::engine::store::testing::*;
-use crate::replicas::ReplicaStore;
-use common::cluster::{Extent, NodePart};
-use common::contract::{QueryContext, WriteError};
+use common::contract::WriteError;
 use common::ids::TenantId;
-use common::query::Answer;
 use common::time::{NANOS_PER_DAY, UnixNanos};
-use common::today::SETTLED;
-use futures::StreamExt;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
-/// A world whose clocks and disk a test sets.
-#[derive(Clone)]
-struct World {
-    now: Arc<Mutex<UnixNanos>>,
-    uptime: Arc<Mutex<Duration>>,
-    disk: Arc<Mutex<DiskSpace>>,
-    /// What is free follows from the files that there are
-    counts_files: Arc<AtomicBool>,
-}
-
-impl World {
-    fn new() -> Self {
-        let disk = DiskSpace {
-            free: 50 << 30,
-            total: 100 << 30,
-        };
-        Self {
-            now: Arc::new(Mutex::new(noon())),
-            uptime: Arc::default(),
-            disk: Arc::new(Mutex::new(disk)),
-            counts_files: Arc::default(),
-        }
-    }
-
-    fn open(&self, dir: &Path, flags: &[&str]) -> Arc<Engine> {
-        let (clock, uptime, world) = (self.now.clone(), self.uptime.clone(), self.clone());
-        let environment = Environment {
-            now: Arc::new(move || *clock.lock()),
-            uptime: Arc::new(move || *uptime.lock()),
-            disk: Arc::new(move |data| Ok(world.space(data))),
-            ..Environment::default()
-        };
-        Engine::open_in(config(dir, flags), environment).unwrap()
-    }
-
-    fn space(&self, data: &Path) -> DiskSpace {
-        let mut space = *self.disk.lock();
-        if self.counts_files.load(Ordering::Relaxed) {
-            let mut files = BTreeMap::new();
-            find_files(data.parent().unwrap(), &mut files);
-            space.free = space.total.saturating_sub(files.values().sum());
-        }
-        space
-    }
-
-    /// Bytes of the disk in use.
-    fn used(&self, engine: &Engine) -> u64 {
-        let space = self.space(&engine.inner.rocks.directory().data);
-        space.total - space.free
-    }
-
-    /// Sets the clock to noon of another day.
-    fn on_day(&self, day: u32) {
-        *self.now.lock() = UnixNanos(noon().0 + u64::from(day) * NANOS_PER_DAY - u64::from(TODAY) * NANOS_PER_DAY);
-    }
-
-    /// Lets so many days go by while the engine runs.
-    async fn pass(&self, engine: &Engine, days: u32) {
-        for _ in 0..days {
-            let next = self.now.lock().day() + 1;
-            self.on_day(next);
-            engine.maintain().await.unwrap();
-        }
-    }
-
-    /// Lets a clock that has jumped stay where it is for as long as it takes to believe it.
-    async fn settle(&self, engine: &Engine) {
-        for _ in 0..3 {
-            engine.maintain().await.unwrap();
-            *self.uptime.lock() += SETTLED;
-        }
-    }
-}
-
-/// The sizes of all files below a directory, each once, however many links it has.
-fn find_files(directory: &Path, files: &mut BTreeMap<u64, u64>) {
-    for entry in std::fs::read_dir(directory).unwrap().flatten() {
-        match entry.metadata() {
-            Ok(meta) if meta.is_dir() => find_files(&entry.path(), files),
-            Ok(meta) => drop(files.insert(meta.ino(), meta.len())),
-            Err(_) => {}
-        }
-    }
-}
-
-/// Spans of `days` days, the last of them today, so many on each.
-fn on_days(days: u64, each: u64) -> impl Iterator<Item = TestSpan> {
-    (0..days).flat_map(move |ago| {
-        spans(ago * each, each, 4).map(move |s| TestSpan {
-            start: UnixNanos(s.start.0 - ago * NANOS_PER_DAY),
-            ..s
-        })
-    })
-}
-
-fn days(engine: &Engine) -> Vec<u32> {
-    engine.view().partitions().map(|p| p.day).collect()
-}
+/// Days are deleted as soon as they are out of sight.
+const NO_BIN: &str = "--retention.binPeriod=0";
 
 #[tokio::test]
 async fn a_flush_may_touch_many_days() {
@@ -144,7 +39,7 @@ async fn a_flush_may_touch_many_days() {
 async fn days_end_with_the_retention_period() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::new();
-    let engine = world.open(dir.path(), &[]);
+    let engine = world.open(dir.path(), &[NO_BIN]);
     write(&engine, message("shop", on_days(5, 10))).await.unwrap();
     engine.force_flush().await.unwrap();
     engine.maintain().await.unwrap();
@@ -228,9 +123,9 @@ async fn spans_that_grow_too_old_in_the_log_are_not_kept() {
     world.pass(&engine, 6).await;
     drop(engine);
     world.on_day(TODAY + 7);
-    let engine = world.open(dir.path(), &[]);
+    let engine = world.open(dir.path(), &[NO_BIN]);
     engine.force_flush().await.unwrap();
-    assert_eq!(days(&engine), [TODAY]);
+    assert_eq!((days(&engine), engine.stats().partitions), (vec![TODAY], 1));
     assert_sound(&engine);
 }
 
@@ -384,7 +279,7 @@ async fn a_limit_that_is_new_and_exceeded_deletes_nothing_until_it_is_accepted()
 /// Opens a store that uses more than half of its disk, by less than a day takes, and looks how many days it keeps, and how many the
 /// limit would delete that waits.
 async fn engine_with(world: &World, dir: &Path, limit: &str, kept: usize, waiting: Option<usize>) -> Arc<Engine> {
-    let engine = world.open(dir, &[limit]);
+    let engine = world.open(dir, &[limit, NO_BIN]);
     engine.force_flush().await.unwrap();
     // Half a day over the limit: RocksDB may delete small files at any time.
     let sizes = engine.inner.day_sizes().unwrap();
@@ -451,17 +346,6 @@ async fn the_oldest_days_give_way_when_the_data_is_too_large() {
     engine.force_flush().await.unwrap();
     engine.maintain().await.unwrap();
     assert_eq!(days(&engine), [TODAY - 1, TODAY]);
-}
-
-/// The number of spans that a node says there are in all.
-async fn count(engine: &Engine) -> usize {
-    let parts = ReplicaStore::query(engine, all_spans(), Extent::all(16), QueryContext::unlimited());
-    let parts: Vec<_> = parts.unwrap().map(Result::unwrap).collect().await;
-    let rows = parts.iter().map(|part| match part {
-        NodePart::Part(Answer::Rows { parts, .. }) => parts.iter().map(|part| part.len()).sum(),
-        _ => 0,
-    });
-    rows.sum()
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use std::time::Duration;
 /// Says what the gauges mean.
 pub(crate) fn describe() {
     describe_gauges();
+    describe_bin();
     metrics::describe_gauge!(
         "vt_rocksdb_background_errors",
         "Flushes and compactions of RocksDB that failed since the start"
@@ -41,6 +42,18 @@ pub(crate) fn describe() {
     // Until the first round of retention.
     metrics::gauge!("vt_retention_disk_limit_used_ratio").set(0.0);
     metrics::gauge!("vt_retention_limit_waiting").set(0.0);
+}
+
+fn describe_bin() {
+    metrics::describe_gauge!(
+        "vt_bin_spans",
+        "Spans in the bin: of days that are no longer shown, and that a longer retention would bring back"
+    );
+    metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the days in the bin");
+    metrics::describe_gauge!(
+        "vt_bin_deadline_timestamp_seconds",
+        "When the first spans in the bin are deleted, unless their space is needed before; 0 while it has none"
+    );
 }
 
 /// Figures of the store at one moment.
@@ -116,6 +129,10 @@ impl StoreInner {
         gauge("vt_cache_bytes", stats.cached_bytes as f64);
         gauge("vt_seen_requests", stats.seen_requests as f64);
         gauge("vt_damaged_blocks", self.damages.count() as f64);
+        let bin = self.bin_figures().unwrap_or_default();
+        gauge("vt_bin_spans", bin.spans as f64);
+        gauge("vt_bin_bytes", bin.bytes as f64);
+        gauge("vt_bin_deadline_timestamp_seconds", bin.until as f64);
         self.publish_hints();
         let rocks = self.rocks.condition();
         gauge("vt_rocksdb_background_errors", rocks.background_errors as f64);
@@ -135,7 +152,7 @@ impl StoreInner {
 /// Those that [`StoreInner::publish`] sets.
 fn describe_gauges() {
     for (name, help) in [
-        ("vt_partitions", "Days that the node holds spans of"),
+        ("vt_partitions", "Days that the node holds spans of, also in the bin"),
         ("vt_storage_blocks", "Blocks on disk; merges make fewer of them"),
         ("vt_storage_rows", "Spans on disk, in blocks"),
         (

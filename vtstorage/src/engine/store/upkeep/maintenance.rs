@@ -56,7 +56,7 @@ impl StoreInner {
     pub(crate) fn run_maintenance(&self) {
         let mut due = Due::new(Instant::now());
         while self.maintenance.wait(self.disk_pause()) {
-            let outcome = match due.round(Instant::now(), self.has_forgotten_days()) {
+            let outcome = match due.round(Instant::now(), self.is_retention_urgent()) {
                 Some(retention) => self.maintain(retention),
                 None => self.check_disk().map(|_| ()),
             };
@@ -79,7 +79,7 @@ impl StoreInner {
 
     /// Free bytes below which writes are refused: the configured ones, and room for what is in memory and must still
     /// be written.
-    fn disk_floor(&self) -> u64 {
+    pub(super) fn disk_floor(&self) -> u64 {
         let floor = self.config.storage_min_free_disk_space_bytes.bytes();
         let unwritten = self.rocks.memtable_size() + self.heads.held_bytes() as u64 / BLOCK_SHARE;
         floor.saturating_add(unwritten)
@@ -90,6 +90,7 @@ impl StoreInner {
         self.check_rocks();
         let space = self.check_disk()?;
         self.follow_clock()?;
+        self.keep_bin(|_| {})?;
         if !self.rocks.is_full() {
             self.expire_requests()?;
         }

@@ -1,9 +1,9 @@
-//! Dropping days that are too old, or have to make room. Which ones is decided by `policy::retention` and `policy::space`.
+//! Dropping days that have left the bin, or have to make room. Which ones is decided by `policy::retention` and `policy::space`.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::PartitionView;
-use crate::engine::store::policy::room::{headroom, room};
+use crate::engine::store::policy::room::{headroom, room, shortage};
 use crate::engine::store::policy::space::{Bounds, DaySize, Usage, Useless};
 use crate::engine::store::setup::disk_space::DiskSpace;
 use common::cluster::Room;
@@ -14,17 +14,37 @@ use std::sync::Arc;
 const TO_DROP: u64 = 1 << 20;
 
 impl StoreInner {
-    /// Whether there are days that the cluster no longer keeps.
-    pub(super) fn has_forgotten_days(&self) -> bool {
-        let floor = self.retention_floor.first_day();
-        let partitions = self.heads.partitions();
-        partitions.first_key_value().is_some_and(|(day, _)| *day < floor)
+    /// Whether retention is not to wait for its next round: days have left the bin or gone into it, or its space is needed.
+    pub(super) fn is_retention_urgent(&self) -> bool {
+        let disk = *self.disk.lock();
+        self.retention_floor.take_change()
+            || self.has_days_before(self.retention_floor.gone_before())
+            || self.needed_of_bin(disk) > 0
     }
 
-    /// Retires partitions that are too old, or have to make room.
+    pub(super) fn has_days_before(&self, day: u32) -> bool {
+        let partitions = self.heads.partitions();
+        partitions.first_key_value().is_some_and(|(first, _)| *first < day)
+    }
+
+    /// How many bytes the bin has to give back, so that the disk does not refuse spans because of it.
+    fn needed_of_bin(&self, disk: DiskSpace) -> u64 {
+        match self.has_days_before(self.retention_floor.first_day()) {
+            true => shortage(disk, self.disk_floor()),
+            false => 0,
+        }
+    }
+
+    /// Retires partitions that have left the bin, or have to make room.
     pub(super) fn apply_retention(&self, disk: DiskSpace) -> Result<(), StorageError> {
         let _commit = self.commit.lock();
-        let first = self.window().first_day;
+        self.drop_gone_days()?;
+        self.end_sparing()?;
+        self.make_room(disk)
+    }
+
+    fn drop_gone_days(&self) -> Result<(), StorageError> {
+        let first = self.retention_floor.gone_before();
         let days: Vec<u32> = self.heads.partitions().range(..first).map(|(day, _)| *day).collect();
         for day in days {
             tracing::info!(day = %Date(day), "dropping a day: it is no longer kept");
@@ -32,7 +52,7 @@ impl StoreInner {
         }
         // Also of days without files here: they were given up to be fetched anew, or dropped when the process was stopped.
         self.damages.forget_before(first);
-        self.make_room(disk)
+        Ok(())
     }
 
     fn drop_day(&self, day: u32) -> Result<(), StorageError> {
@@ -46,19 +66,20 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Has the oldest days give way where more is used than the flags allow: at once, or in a cluster when all nodes agree.
+    /// Has the oldest days give way where more is used than the flags allow, and the bin also where the disk is nearly full: at once,
+    /// or in a cluster when all nodes agree.
     fn make_room(&self, disk: DiskSpace) -> Result<(), StorageError> {
-        let limits = *self.limits.lock();
-        let bounds = limits.held;
+        let (limits, needed) = (*self.limits.lock(), self.needed_of_bin(disk));
+        let has_limits = limits.held != Bounds::default() || limits.waiting.is_some();
         // Space that was given up is not free yet.
-        let has_none = bounds == Bounds::default() && limits.waiting.is_none();
-        if has_none || !self.retired.lock().partitions.is_empty() {
-            self.retention_floor.set_first_with_room(None);
+        if (!has_limits && needed == 0) || !self.retired.lock().partitions.is_empty() {
+            self.retention_floor.ask_for_room(None, None);
             return Ok(());
         }
         let days = self.day_sizes()?;
         let usage = Usage {
             days: &days,
+            first_shown: self.retention_floor.first_day(),
             disk,
             hints: self.hint_bytes(),
             today: self.now().earliest.day(),
@@ -68,39 +89,68 @@ impl StoreInner {
                 .is_agreed()
                 .then(|| self.space.lock().foreign_permille),
         };
-        self.look_at_waiting_limits(usage)?;
-        self.announce(usage, bounds);
-        let surplus = self.space.lock().surplus(bounds, usage);
-        self.tell_of_useless(surplus.as_ref().err().copied());
-        let surplus = surplus.unwrap_or_default();
+        let surplus = match has_limits {
+            true => self.beyond_limits(usage, limits.held)?,
+            false => Vec::new(),
+        };
+        let (binned, shown): (Vec<u32>, Vec<u32>) = surplus.into_iter().partition(|day| *day < usage.first_shown);
+        let last_binned = binned.last().copied().max(usage.last_of_bin_to_free(needed));
+        let bin_before = last_binned.map(|last| last.saturating_add(1));
+        if let Some(before) = bin_before.filter(|before| *before != self.retention_floor.bin_needed_before()) {
+            tracing::warn!(before = %Date(before), free_bytes = disk.free, "deleting days in the bin before their time: their space is needed");
+        }
         if self.retention_floor.is_agreed() {
-            self.retention_floor
-                .set_first_with_room(surplus.last().map(|last| last.saturating_add(1)));
+            let first_day = shown.last().map(|last| last.saturating_add(1));
+            self.retention_floor.ask_for_room(bin_before, first_day);
             return Ok(());
         }
-        surplus.into_iter().try_for_each(|day| {
+        if let Some(before) = bin_before {
+            self.keep_bin(|record| record.bin.empty_before(before))?;
+        }
+        self.give_up_days(&shown, limits.held, disk)?;
+        self.drop_gone_days()
+    }
+
+    /// The days for which the limits that hold leave no room: of the bin, or else of those that are shown.
+    fn beyond_limits(&self, usage: Usage<'_>, bounds: Bounds) -> Result<Vec<u32>, StorageError> {
+        self.look_at_waiting_limits(usage)?;
+        self.announce(usage.without_bin(), bounds);
+        let counted = if self.spares_bin() { usage.without_bin() } else { usage };
+        let surplus = self.space.lock().surplus(bounds, counted);
+        self.tell_of_useless(surplus.as_ref().err().copied());
+        Ok(surplus.unwrap_or_default())
+    }
+
+    /// A store that is alone gives up days that are shown. They go into the bin where that does not count for the limits; else
+    /// their space is needed.
+    fn give_up_days(&self, days: &[u32], bounds: Bounds, disk: DiskSpace) -> Result<(), StorageError> {
+        for day in days {
             tracing::warn!(
-                day = %Date(day),
+                day = %Date(*day),
                 free_bytes = disk.free,
                 "deleting the spans of a day before their time: more disk space is used than {} allows",
                 bounds.flag()
             );
-            self.drop_day(day)
-        })
+        }
+        match days.last().filter(|_| self.spares_bin()) {
+            Some(last) => self.keep_bin(|record| record.first_with_room = last.saturating_add(1)),
+            None => days.iter().try_for_each(|day| self.drop_day(*day)),
+        }
     }
 
     fn hint_bytes(&self) -> u64 {
         self.hints.targets().iter().map(|(_, count, _)| count.bytes).sum()
     }
 
-    /// How much room the disk has for spans, if it may be full to so many percent.
+    /// How much room the disk has for spans, if it may be full to so many percent. The bin counts as free: it gives way before
+    /// slots are moved for it.
     pub(crate) fn room(&self, max_percent: u8) -> Room {
-        let partitions = self.heads.partitions();
-        let families = partitions
-            .values()
-            .flat_map(|view| [&view.partition.chunks, &view.partition.index]);
-        let data = families.map(|name| self.rocks.family_size(name)).sum();
-        let disk = *self.disk.lock();
+        let first_shown = self.retention_floor.first_day();
+        let (binned, data) = (
+            self.bytes_of(&(0..first_shown)),
+            self.bytes_of(&(first_shown..u32::MAX)),
+        );
+        let disk = self.disk.lock().freed(binned);
         let headroom = headroom(disk.total, max_percent);
         room(disk, data, self.hint_bytes(), self.limits.lock().held, headroom)
     }

@@ -39,7 +39,7 @@ impl StoreInner {
         // First: what is deleted now must not be expected after a crash, nor must a longer period be forgotten.
         self.write_retention(setting)?;
         self.retention.set(setting);
-        Ok(())
+        self.keep_bin(|_| {})
     }
 
     fn write_retention(&self, setting: Flagged<u64>) -> Result<(), StorageError> {
