@@ -14,7 +14,7 @@ pub struct ListedSpan {
     kind: SpanKind,
     /// `None` where it came without one
     start: Option<u64>,
-    /// Some bits of a hash, too few to find a name by them; `None` where it has no name
+    /// Some bits of a hash; `None` where it has no name
     name: Option<u32>,
     is_finished: bool,
 }

@@ -14,7 +14,7 @@ use tonic::{Status, Streaming};
 pub const MAX_LIST: usize = 512 << 20;
 
 #[derive(Serialize, Deserialize)]
-enum Call {
+enum EraseCall {
     Report,
     /// The data is the list
     KeepList(ErasureId),
@@ -71,16 +71,16 @@ pub async fn answer(node: &dyn Eraser, asked: Streaming<EraseFrame>) -> Result<V
 
 async fn carry_out(node: &dyn Eraser, call: &[u8], data: Bytes) -> Result<Bytes, WriteError> {
     match serde_json::from_slice(call).map_err(unreadable)? {
-        Call::Report => return Ok(serde_json::to_vec(&node.report().await?).map_err(unreadable)?.into()),
-        Call::List(id) => return node.list(id).await,
-        Call::KeepList(id) => node.keep_list(id, data).await?,
-        Call::Order(order) => node.order(*order).await?,
-        Call::Withdraw(id) => node.withdraw(id).await?,
+        EraseCall::Report => return Ok(serde_json::to_vec(&node.report().await?).map_err(unreadable)?.into()),
+        EraseCall::List(id) => return node.list(id).await,
+        EraseCall::KeepList(id) => node.keep_list(id, data).await?,
+        EraseCall::Order(order) => node.order(*order).await?,
+        EraseCall::Withdraw(id) => node.withdraw(id).await?,
     }
     Ok(Bytes::new())
 }
 
-async fn ask(node: &RemoteNode, call: &Call, data: &Bytes) -> Result<Bytes, WriteError> {
+async fn ask(node: &RemoteNode, call: &EraseCall, data: &Bytes) -> Result<Bytes, WriteError> {
     let call = serde_json::to_vec(call).map_err(unreadable)?;
     let answer = async { joined(node.erase(frames(call.into(), data)).await?).await };
     match answer.await {
@@ -96,22 +96,24 @@ async fn ask(node: &RemoteNode, call: &Call, data: &Bytes) -> Result<Bytes, Writ
 #[async_trait]
 impl Eraser for RemoteNode {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
-        serde_json::from_slice(&ask(self, &Call::Report, &Bytes::new()).await?).map_err(unreadable)
+        serde_json::from_slice(&ask(self, &EraseCall::Report, &Bytes::new()).await?).map_err(unreadable)
     }
 
     async fn keep_list(&self, id: ErasureId, list: Bytes) -> Result<(), WriteError> {
-        ask(self, &Call::KeepList(id), &list).await.map(drop)
+        ask(self, &EraseCall::KeepList(id), &list).await.map(drop)
     }
 
     async fn list(&self, id: ErasureId) -> Result<Bytes, WriteError> {
-        ask(self, &Call::List(id), &Bytes::new()).await
+        ask(self, &EraseCall::List(id), &Bytes::new()).await
     }
 
     async fn order(&self, order: ErasureOrder) -> Result<(), WriteError> {
-        ask(self, &Call::Order(order.into()), &Bytes::new()).await.map(drop)
+        ask(self, &EraseCall::Order(order.into()), &Bytes::new())
+            .await
+            .map(drop)
     }
 
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
-        ask(self, &Call::Withdraw(id), &Bytes::new()).await.map(drop)
+        ask(self, &EraseCall::Withdraw(id), &Bytes::new()).await.map(drop)
     }
 }

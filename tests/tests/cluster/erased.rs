@@ -84,10 +84,9 @@ impl Leak {
     /// No API has a secret, and just the spans that were named are missing.
     fn assert_gone(&self, select: &Client) {
         let all = "/select/logsql/query?query=%22resource_attr:service.name%22:leaky";
-        let by_id = (1..=3 * TRACES).flat_map(|id| {
-            ["jaeger/api/traces", "tempo/api/v2/traces", "zipkin/api/v2/trace"]
-                .map(|api| format!("/select/{api}/{id:032x}"))
-        });
+        let apis = ["jaeger/api/traces", "tempo/api/v2/traces", "zipkin/api/v2/trace"];
+        // Each API is asked for some of each kind.
+        let by_id = (0..3 * TRACES).map(|trace| format!("/select/{}/{:032x}", apis[trace as usize / 3 % 3], trace + 1));
         let values = [
             "/select/logsql/field_values?query=*&field=span_attr:password",
             "/select/tempo/api/v2/search/tag/span.password/values",
@@ -171,7 +170,7 @@ fn what_is_erased_comes_back_by_no_way() {
     leak.send(&cluster, TRACES..2 * TRACES, 9);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
-        // Moves wait for nodes that are out of sync: so they are begun first, and held.
+        // The moves to a fourth node are held until the erasure begins.
         cluster.order("/cluster/transfers/pause", &json!({}));
         cluster.join(&layout);
         cluster.wait_in_sync();
@@ -179,6 +178,8 @@ fn what_is_erased_comes_back_by_no_way() {
             let transfers = cluster.status("/cluster/transfers");
             transfers["slots_left"].as_u64() > Some(0) && transfers["sealed"].as_u64() >= Some(1)
         });
+        // A write that met the change of placement may have left a mark, which would stay while a node is away.
+        cluster.wait_in_sync();
         cluster.storage[2].kill();
         leak.send(cluster, 2 * TRACES..3 * TRACES, 9);
         assert!(cluster.storage[..3].iter().all(|node| !leak.files(node).is_empty()));

@@ -172,15 +172,7 @@ fn no_program_takes_orders_from_who_shows_nothing() {
         refused.is_superset(&own(&[&orders[..], &snapshots, &of_store].concat())),
         "{refused:?}"
     );
-    let erasing = [
-        "",
-        "/count",
-        "/spans",
-        "/again",
-        "/{number}",
-        "/{number}/list",
-        "/{number}/withdraw",
-    ];
+    let erasing = ["", "/count", "/spans", "/again", "/{number}/withdraw"];
     let mut of_select: BTreeSet<String> = erasing.map(|path| format!("/select/erase{path}")).into();
     of_select.insert("/internal/queries/end".to_owned());
     assert_eq!(try_all(&cluster.select[0]), of_select);

@@ -1,6 +1,6 @@
 //! The calls below `/select/erase`.
 
-use super::request::{self, Asker, OF_ORDER, Wanted};
+use super::request::{self, Asker, EraseRequest, OF_ORDER};
 use super::selection::{Keep, ListText, Selection};
 use super::shown::{Counted, Record};
 use super::stores::{Node, unavailable};
@@ -101,7 +101,7 @@ pub(super) async fn again(State(api): Api, request: Request) -> Result<Json<Reco
 }
 
 impl EraseApi {
-    async fn counted(&self, asker: &Asker, wanted: &Wanted) -> Result<(Selection, ListText), ApiError> {
+    async fn counted(&self, asker: &Asker, wanted: &EraseRequest) -> Result<(Selection, ListText), ApiError> {
         let named = Arc::new(self.matching(asker, wanted).await?);
         let text = |selection: &Selection| Ok(ListText::of(&selection.list));
         self.select(asker, named, Keep::Numbers, text).await

@@ -1,6 +1,6 @@
 //! From a filter in any language to the identities of what it matches.
 
-use super::request::{Asker, Filter, Wanted};
+use super::request::{Asker, EraseRequest, Filter};
 use super::{ApiError, EraseApi};
 use crate::logsql::ast::Filter as RowFilter;
 use crate::logsql::exec::{ExecError, Flow, Rows};
@@ -37,7 +37,7 @@ impl EraseApi {
         Ok(session)
     }
 
-    pub(super) async fn matching(&self, asker: &Asker, wanted: &Wanted) -> Result<ErasureList, ApiError> {
+    pub(super) async fn matching(&self, asker: &Asker, wanted: &EraseRequest) -> Result<ErasureList, ApiError> {
         let list = match &wanted.filter {
             Filter::Ids(ids) => ErasureList::of_traces(asker.tenant, ids.iter().copied()),
             Filter::TraceQl(text) => self.by_traceql(asker, wanted, text).await?,
@@ -53,7 +53,7 @@ impl EraseApi {
         Ok(list)
     }
 
-    async fn by_traceql(&self, asker: &Asker, wanted: &Wanted, text: &str) -> Result<ErasureList, ApiError> {
+    async fn by_traceql(&self, asker: &Asker, wanted: &EraseRequest, text: &str) -> Result<ErasureList, ApiError> {
         let are_whole = wanted.target == Target::Traces;
         let spans = if are_whole { 0 } else { usize::MAX };
         let kind = Expr::Column(Column::Field(SpanField::Kind));
@@ -74,7 +74,7 @@ impl EraseApi {
         Ok(list)
     }
 
-    async fn by_logsql(&self, asker: &Asker, wanted: &Wanted, text: &str) -> Result<ErasureList, ApiError> {
+    async fn by_logsql(&self, asker: &Asker, wanted: &EraseRequest, text: &str) -> Result<ErasureList, ApiError> {
         let now = UnixNanos::now().0.cast_signed();
         let (context, unreadable) = (ParseContext::at(now), |error| format!("query: {error}"));
         let filter = parse_typed_filter(text, &context).map_err(|error| ApiError::bad_request(unreadable(error)))?;

@@ -40,7 +40,7 @@ pub(super) enum Filter {
 
 /// What is to be erased.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Wanted {
+pub(super) struct EraseRequest {
     pub(super) filter: Filter,
     pub(super) filter_sha256: String,
     pub(super) range: TimeRange,
@@ -62,13 +62,13 @@ impl Asker {
 }
 
 /// Reads a call whose body is a form. It may have `more` parameters than those of a filter.
-pub(super) async fn read(request: Request, more: &[&str]) -> Result<(Asker, Wanted, Params), ApiError> {
+pub(super) async fn read(request: Request, more: &[&str]) -> Result<(Asker, EraseRequest, Params), ApiError> {
     let (head, body) = request.into_parts();
     let asker = Asker::of(&head)?;
     let body = read_body(body, MAX_FORM, "form").await?;
     let form = std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the form is not UTF-8"))?;
     let params = checked(form, more).map_err(ApiError::bad_request)?;
-    let wanted = Wanted::of(&params).map_err(ApiError::bad_request)?;
+    let wanted = EraseRequest::of(&params).map_err(ApiError::bad_request)?;
     Ok((asker, wanted, params))
 }
 
@@ -85,7 +85,7 @@ fn checked(form: &str, more: &[&str]) -> Result<Params, String> {
     }
 }
 
-impl Wanted {
+impl EraseRequest {
     fn of(params: &Params) -> Result<Self, String> {
         let (filter, text) = match (params.get("q"), params.get("query"), params.get("trace_id")) {
             (Some(text), None, None) => (Filter::TraceQl(text.to_owned()), text),
@@ -201,7 +201,9 @@ mod tests {
             ("what=traces&trace_id=ab&start=5", "whole traces"),
             ("what=traces&trace_id=ab,", "trace_id:"),
         ] {
-            let why = checked(form, &[]).and_then(|params| Wanted::of(&params)).unwrap_err();
+            let why = checked(form, &[])
+                .and_then(|params| EraseRequest::of(&params))
+                .unwrap_err();
             assert!(why.contains(named), "{form}: {why}");
         }
     }

@@ -5,7 +5,9 @@ use crate::engine::store::setup::environment::Environment;
 use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
 use crate::engine::store::testing::*;
 use crate::leaf::{DaySpans, Leaf};
-use common::cluster::{ErasureId, ErasureOrder, ErasureStep, NodeId, ReplicaWrite, RequestPart, SlotSet};
+use common::cluster::{
+    Erasure, ErasureId, ErasureOrder, ErasureStage, ErasureStep, Erasures, NodeId, ReplicaWrite, RequestPart, SlotSet,
+};
 use common::erasure::{ErasureList, Holder, ListedSpan, Target, sha256};
 use common::ids::{Epoch, RequestId, SpanId, TenantId};
 use common::otlp::encode::protobuf;
@@ -294,6 +296,29 @@ async fn a_stop_at_any_step_is_made_good_and_loses_nothing_else() {
         assert_eq!(in_sight(&engine.view()), rest(1_500, &target), "{point:?}");
         assert_eq!(files_with_secret(dir.path()), 0, "{point:?}");
     }
+}
+
+#[tokio::test]
+async fn a_store_is_overdue_from_when_an_order_counts_as_done_until_no_query_finds_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    write_spans(&engine, &all(9)).await;
+    let order = keep(&engine, &list(Target::Traces)).await;
+    let overdue = |stage| {
+        let erasure = Erasure {
+            number: 3,
+            order: order.clone(),
+            stage,
+            done_by: [].into(),
+        };
+        engine.overdue_erasure(&Erasures(vec![erasure]))
+    };
+    assert_eq!(
+        [ErasureStage::Erasing, ErasureStage::Done].map(overdue),
+        [None, Some(3)]
+    );
+    engine.hide_erased(vec![order.clone()]).await.unwrap();
+    assert_eq!(overdue(ErasureStage::Done), None);
 }
 
 #[tokio::test]
