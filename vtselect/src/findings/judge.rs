@@ -1,11 +1,12 @@
 //! Whether the course of an operation has become worse: by more than chance, and by enough to matter.
 
 use super::change::{Change, Share, changes};
-use super::course::Course;
+use super::course::{Course, power};
 use super::reader::{Example, failed, longer_than};
 use super::{Finding, Operation, Symptom, Value};
 use common::query::Filter;
 use common::time::{TimeRange, UnixNanos};
+use std::ops::Range;
 
 /// How often chance may raise an alarm in one look at many series.
 const BY_CHANCE: f64 = 0.005;
@@ -14,6 +15,10 @@ const LEAST_ODDS: f64 = 3.0;
 const LEAST_ADDED: f64 = 0.005;
 /// Their numbers have risen by this factor. Less comes with the load of any day.
 const LEAST_FACTOR: f64 = 2.0;
+/// This part of the most evidence is about as much.
+const NEARLY: f64 = 0.85;
+/// Steps by which chance seldom moves a beginning.
+const EARLIER: usize = 3;
 /// Evidence that an operation has what a new part of it adds.
 const IN_WHOLE: f64 = 3.0;
 /// What may be chance is told only if it is far worse.
@@ -61,21 +66,27 @@ pub(super) struct Suspect {
 }
 
 impl Judge {
-    /// The change with the most evidence, one that goes on if there is any.
+    /// The change with the most evidence, or an earlier one with about as much; one that goes on, if there is any.
     pub(super) fn judge(self, course: &Course, symptom: Symptom) -> Option<Suspect> {
         let borders = match symptom {
             Symptom::Failing => 0..1,
             _ => course.borders(),
         };
-        // Of borders with a gap between them, the last that is tried wins: the lowest.
-        let suspects = borders.rev().flat_map(|border| {
+        let suspects = borders.flat_map(|border| {
             let changes = self.changes(course, symptom, border).into_iter();
             changes.filter_map(move |change| self.suspect(course, symptom, border, change))
         });
-        suspects.max_by(|a, b| {
-            let going_on = b.change.is_over.cmp(&a.change.is_over);
-            going_on.then(a.change.evidence().total_cmp(&b.change.evidence()))
-        })
+        let mut suspects: Vec<Suspect> = suspects.collect();
+        let goes_on = suspects.iter().any(|suspect| !suspect.change.is_over);
+        suspects.retain(|suspect| suspect.change.is_over != goes_on);
+        suspects.sort_by(|a, b| b.change.evidence().total_cmp(&a.change.evidence()));
+        let surest = &suspects.first()?.change;
+        // What grows crosses one border after the other, and began with the first.
+        let earlier = suspects.iter().filter(|Suspect { change, .. }| {
+            change.evidence() >= NEARLY * surest.evidence() && change.steps.start + EARLIER <= surest.steps.start
+        });
+        let earliest = earlier.min_by_key(|suspect| suspect.finding.since);
+        earliest.or(suspects.first()).cloned()
     }
 
     fn changes(self, course: &Course, symptom: Symptom, border: u32) -> Vec<Change> {
@@ -93,14 +104,11 @@ impl Judge {
         if change.evidence() < needed || !is_large || during.end < self.shown_from {
             return None;
         }
-        if course
-            .whole
-            .as_ref()
-            .is_some_and(|whole| !shows_in(&series(whole, symptom, border), &change))
-        {
+        let (now, usual) = numbers(course, symptom, &change);
+        // Near the affected spans: at a lower border, the load of the day moves the others across it.
+        if !shows_in_whole(course, symptom, border.max(power(now).saturating_sub(2)), &change.steps) {
             return None;
         }
-        let (now, usual) = numbers(course, symptom, &change);
         let most = || course.estimate(|step| change.is_usual(step), 1.0);
         if !change.is_lasting && (symptom == Symptom::Failing || now < UNHEARD_OF * most()) {
             return None;
@@ -153,11 +161,15 @@ fn series(course: &Course, symptom: Symptom, border: u32) -> Vec<Share> {
     }
 }
 
-/// Whether the whole operation has got what a new part of it seems to add. If not, the part has only taken the place of one that was
-/// like it: a new pod in the region that is always slow.
-fn shows_in(whole: &[Share], part: &Change) -> bool {
-    Change::at(whole, part.steps.clone()).is_some_and(|whole| {
-        whole.evidence() >= IN_WHOLE && whole.added() * whole.during.all >= part.added() * part.during.all / 2.0
+/// Whether the whole operation has got what a new part of it seems to add, and the rest of it has not got better. Else the part has only
+/// taken the place of one that was like it: a new pod in the region that is always slow.
+fn shows_in_whole(course: &Course, symptom: Symptom, border: u32, steps: &Range<usize>) -> bool {
+    let Some(whole) = &course.whole else { return true };
+    let at = |course: &Course| Change::at(&series(course, symptom, border), steps.clone());
+    at(whole).zip(at(course)).is_some_and(|(whole, part)| {
+        whole.usual.above(whole.during - part.during) < IN_WHOLE
+            && whole.evidence() >= IN_WHOLE
+            && whole.added() * whole.during.all >= part.added() * part.during.all / 2.0
     })
 }
 

@@ -23,6 +23,8 @@ const TOLD: usize = 12;
 /// What a value has to show: the difference of its shares, and evidence beyond that for the choice among all.
 const LEAST_DIFFERENCE: f64 = 0.15;
 const NEEDED: f64 = 1.0;
+/// What fewer traces have may be their ids.
+const LEAST_TRACES: f64 = 3.0;
 
 /// How the traces of a selection differ from others.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -122,8 +124,13 @@ fn differing(selected: &Counts, rest: &Counts) -> Vec<TraceValue> {
             all: count(&(key.0.clone(), None)),
         }
     };
-    // Values that a single trace has are ids: they could not have been found.
-    let needed = NEEDED + (selected.values().filter(|(_, count)| *count > 1.0).count().max(1) as f64).ln();
+    let needed = NEEDED
+        + (selected
+            .values()
+            .filter(|(_, count)| *count >= LEAST_TRACES)
+            .count()
+            .max(1) as f64)
+            .ln();
     let found = selected.iter().filter_map(|(key, (value, _))| {
         let (column, value) = (key.1.as_ref()?.0.clone(), value.clone());
         let found = TraceValue {
@@ -133,7 +140,9 @@ fn differing(selected: &Counts, rest: &Counts) -> Vec<TraceValue> {
             selected: share(selected, key),
             rest: share(rest, key),
         };
-        let tells = found.difference() >= LEAST_DIFFERENCE && found.selected.above(found.rest) >= needed;
+        let tells = found.selected.hits >= LEAST_TRACES
+            && found.difference() >= LEAST_DIFFERENCE
+            && found.selected.above(found.rest) >= needed;
         tells.then_some((key, found))
     });
     let mut found: Vec<(&Key, TraceValue)> = found.collect();

@@ -210,7 +210,7 @@ function frameOf(view) {
   return make(
     'div',
     {
-      class: `drawn ${left > 0.6 ? 'to-left' : ''} ${high >= 0.1 ? '' : low < 0.8 ? 'below' : 'inside'}`,
+      class: `drawn ${left > 0.6 ? 'to-left' : ''} ${high >= 0.1 ? '' : low < 0.8 ? 'label-below' : 'inside'}`,
       style: { left: percent(left), width: percent(right - left), top: percent(high), height: percent(low - high) },
     },
     make(

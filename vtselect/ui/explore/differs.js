@@ -74,7 +74,7 @@ function madeIt(field, select) {
 
 /** Failing sets these: they say how it failed, and seldom why. */
 const EFFECTS =
-  /^(status_message|span_attr:(error\.type|error|http\.response\.status_code|http\.status_code|rpc\.grpc\.status_code)|event:.*)$/;
+  /^(status_message|span_attr:(error\.type|error|http\.request\.resend_count|http\.response\.status_code|http\.status_code|rpc\.grpc\.status_code)|event:.*)$/;
 
 /** @param {Field} field @param {Selection} select */
 const isEffect = (field, select) => select.kind === 'failed' && EFFECTS.test(field.name);

@@ -186,8 +186,9 @@ impl ListedField {
         }
         top.sort_by(|a, b| b.difference.total_cmp(&a.difference));
         let share = |value: &Value| value.selected as f64 / all.selection.max(1) as f64;
-        // Among few selected spans any id has a large share, but hardly another span has it.
-        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED || value.rest * 50 >= all.rest;
+        // Among few selected spans any id has a large share: then the number of values tells ids from others.
+        let has_few = count.is_some_and(|count| count as u64 * ONE_IN <= all.selection + all.rest);
+        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED || has_few;
         let spread = !top
             .iter()
             .any(|value| share(value) >= LEAST_SHARE && is_frequent(value));

@@ -33,7 +33,7 @@ const RANGE: Duration = Duration::from_secs(3600);
 const STEPS: u64 = 30;
 
 /// What a call is answered of.
-struct Asked<'a> {
+struct SpansAsked<'a> {
     reader: &'a Reader<'a>,
     range: TimeRange,
     engine: &'a Engine,
@@ -45,7 +45,7 @@ async fn respond<A: Send + 'static>(
     api: &LogsqlApi,
     request: Request,
     read: fn(&Call) -> Result<A, ApiError>,
-    find: fn(&Asked<'_>, A) -> Result<Json, ExecError>,
+    find: fn(&SpansAsked<'_>, A) -> Result<Json, ExecError>,
 ) -> Response {
     let answered = async {
         let call = Call::read(request).await?.into_filter()?;
@@ -59,7 +59,7 @@ async fn respond<A: Send + 'static>(
                 filter: all.filter,
             };
             let range = bounded(all.range, now);
-            let asked = Asked {
+            let asked = SpansAsked {
                 reader,
                 range,
                 engine,
@@ -191,7 +191,7 @@ pub(super) async fn marks(State(api): State<Arc<LogsqlApi>>, request: Request) -
 /// `GET /select/logsql/errors?query=…`
 pub(super) async fn errors(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let read = |_: &Call| Ok(());
-    respond(&api, request, read, |&Asked { reader, range, .. }, ()| {
+    respond(&api, request, read, |&SpansAsked { reader, range, .. }, ()| {
         let query = ErrorsQuery {
             range,
             step: range.end.0.saturating_sub(range.start.0).div_ceil(STEPS),
