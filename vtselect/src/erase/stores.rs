@@ -43,13 +43,16 @@ pub(super) fn unavailable(why: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::BAD_GATEWAY, why)
 }
 
+/// A storage node, its name, and the way to it if there is one.
+type Member = (NodeId, String, Option<Arc<dyn Eraser>>);
+
 async fn within<T>(time: Duration, call: impl Future<Output = Result<T, WriteError>>) -> Result<T, WriteError> {
     let silent = |_| Err(WriteError::Unavailable(format!("no answer within {time:?}")));
     timeout(time, call).await.unwrap_or_else(silent)
 }
 
 impl Erasers {
-    fn members(&self) -> Vec<(NodeId, String, Option<Arc<dyn Eraser>>)> {
+    fn members(&self) -> Vec<Member> {
         match self {
             Self::Here(eraser) => vec![(NodeId(0), "local".to_owned(), Some(eraser.clone()))],
             Self::Cluster(view) => {

@@ -19,13 +19,15 @@ const TOLD: usize = 50;
 /// Usual traces are of at least so much time before the range.
 const BEFORE: u64 = 60 * MINUTE;
 
+/// Reads traces.
+type Explain<'a> = dyn Fn(&[TraceId]) -> Result<Vec<Explained>, QueryError> + 'a;
+
 /// Which traces are looked at: the first ones with a span that `selection` holds for.
 pub struct TimeQuery<'a> {
     pub range: TimeRange,
     pub selection: Filter,
     pub order: Order,
-    /// Reads traces
-    pub explain: &'a dyn Fn(&[TraceId]) -> Result<Vec<Explained>, QueryError>,
+    pub explain: &'a Explain<'a>,
 }
 
 #[derive(Clone, PartialEq, Debug)]

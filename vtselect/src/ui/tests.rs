@@ -166,7 +166,10 @@ async fn the_page_learns_what_there_is() {
         (&about["user"], &about["tenants"], &about["links"]),
         (&Value::Null, &json!([]), &json!([]))
     );
-    assert_eq!(about["rights"], json!(["insert", "select", "metrics", "admin", "erase"]));
+    assert_eq!(
+        about["rights"],
+        json!(["insert", "select", "metrics", "admin", "erase"])
+    );
     assert_eq!(about["retention_ns"], 60_000_000_000u64);
 }
 
