@@ -50,10 +50,11 @@ fn range_of(plan: &Plan) -> TimeRange {
 /// What a plan sees, and whether some of that cannot be read. The bin counts only for who looks for what is to be erased: its days
 /// may be brought back.
 fn seen_by(engine: &Engine, plan: &Plan, context: &QueryContext, extent: Option<&Extent>) -> (View, bool) {
-    match context.is_for_erasure() {
-        true => engine.stored_view_of(range_of(plan), extent),
-        false => engine.view_of(range_of(plan), extent),
+    if context.is_for_erasure() {
+        return engine.stored_view_of(range_of(plan), extent);
     }
+    engine.note_query();
+    engine.view_of(range_of(plan), extent)
 }
 
 fn query_of(engine: &Engine, plan: Plan, context: QueryContext, view: View) -> Result<Query, QueryError> {

@@ -5,6 +5,7 @@ use common::erasure::{Doors, ErasureList};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -14,6 +15,8 @@ pub(crate) struct Erasures {
     pub(crate) doors: RwLock<Arc<Doors>>,
     /// Held by whoever changes the records of erasures on the disk, until memory says the same
     pub(crate) changing: Mutex<()>,
+    /// A query has begun since a pass looked last
+    pub(crate) has_queries: AtomicBool,
     known: Mutex<BTreeMap<ErasureId, Known>>,
 }
 

@@ -10,8 +10,14 @@ use common::erasure::Doors;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 impl Engine {
+    /// Has an erasure that is under way leave room for queries.
+    pub(crate) fn note_query(&self) {
+        self.inner.erasures.has_queries.store(true, Ordering::Relaxed);
+    }
+
     /// Keeps the text of a list durably. It has no effect until [`Self::hide_erased`] is given its order.
     ///
     /// # Errors

@@ -16,12 +16,19 @@ use common::span::Span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 /// So many traces are looked up together, and so many spans that have changed are decoded together.
 const AT_A_TIME: usize = 4_096;
 
 /// The space of replaced blocks is got back when they take so many bytes: an order may touch every block of a store.
 const RECLAIM: u64 = 1 << 30;
+
+/// While queries come, a pass rests so many times as long as it has worked. Its low priority alone does not spare them: cores share their
+/// caches, and a query finds nothing of a new block decoded.
+const REST: u32 = 6;
+/// A block that took longer has mostly waited for the CPU or the disk.
+const LONGEST_REST: Duration = Duration::from_millis(1_500);
 
 /// A block with the listed traces that it may hold.
 struct Suspect {
@@ -56,6 +63,7 @@ impl StoreInner {
             let (all, mut is_clean) = (looked + suspects.len() as u64, true);
             for Suspect { block, traces } in suspects {
                 self.ensure_open()?;
+                let begun = Instant::now();
                 let edit = edit_of(&block, &traces, &doors).inspect_err(|e| self.damages.unreadable(&block, e))?;
                 if edit.leaving.is_empty() && !edit.has_superseded {
                     clean.insert(block.id);
@@ -70,6 +78,9 @@ impl StoreInner {
                 }
                 looked += 1;
                 tell(looked, all);
+                if self.erasures.has_queries.swap(false, Ordering::Relaxed) {
+                    std::thread::sleep((begun.elapsed() * REST).min(LONGEST_REST));
+                }
             }
             if is_clean {
                 return Ok(());
