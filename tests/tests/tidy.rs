@@ -27,7 +27,7 @@ const ROOMS: &[(&str, &str)] = &[
     (
         "common/src",
         "ids text reload calendar < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
-         config telemetry tls < tenancy < access < http rpc < process|running",
+         config telemetry tls < audit|tenancy < access < http rpc < process|running",
     ),
     (
         "common/src/cluster",
@@ -56,12 +56,12 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < log < memory < control < inner < damage|trace_index < repeats < write < upkeep < recovery < hints < erasure < engine",
+        "setup < policy < disk < log < memory < control < inner < damage|trace_index|usage < repeats < write < upkeep < recovery < hints < erasure < expiry < engine",
     ),
     // What front APIs share stands below them.
     (
         "vtselect/src",
-        "go http < query < findings < jaeger|logsql|prometheus|tempo|ui|zipkin < erase < router < node",
+        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp < router < node",
     ),
     (
         "vtselect/src/logsql",

@@ -2,7 +2,9 @@
 
 use super::connection::ConnectionConfig;
 use super::erase::EraseArguments;
+use super::export::ExportArguments;
 use super::mask::MaskAction;
+use super::usage::UsageArguments;
 use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
@@ -79,6 +81,25 @@ pub(crate) enum Command {
         ///   max_disk_space_usage_bytes=SIZE
         #[arg(value_name = "NAME=VALUE", value_parser = setting, verbatim_doc_comment)]
         change: Option<Value>,
+    },
+    /// Show or change the retentions and quotas of single tenants
+    ///
+    /// Without an argument, lists the tenants that have their own, what they store, and what they have in the bin.
+    /// A change needs --yes and no restart. Without --yes, the node says what it would delete, refuse or cost.
+    ///
+    ///   vtctl tenants 5:0 retention=90d
+    ///   vtctl tenants 5:0 max_bytes=50GiB at_limit=drop_oldest_day --yes
+    #[command(verbatim_doc_comment)]
+    Tenants {
+        /// AccountID:ProjectID
+        #[arg(id = "which", value_name = "TENANT", requires = "changes")]
+        tenant: Option<common::ids::TenantId>,
+        /// Any of:
+        ///   retention=PERIOD  it sees today and so many days before, such as 90d; `default` for the general retention
+        ///   max_bytes=SIZE    what one copy of its spans may take on disk, such as 50GiB; `none` for no quota
+        ///   at_limit=WHAT     beyond that: `refuse` its new spans (the default), or `drop_oldest_day`
+        #[arg(value_name = "NAME=VALUE", value_parser = tenant_setting, verbatim_doc_comment)]
+        changes: Vec<(String, String)>,
     },
     /// Show how spans move between nodes and how much is left; pause or resume that
     ///
@@ -169,6 +190,23 @@ pub(crate) enum Command {
     /// What is erased is dropped when it is sent again. Snapshots and backups are not changed.
     #[command(verbatim_doc_comment)]
     Erase(Box<EraseArguments>),
+    /// Write the spans of days to files, in Parquet or OTLP
+    ///
+    /// --addr names a vtselect or a vtsingle. A span belongs to the day in UTC on which it starts.
+    ///
+    ///   vtctl export 2026-12-20 --addr vtselect:10471
+    ///   vtctl export 2026-12-01..2026-12-20 --format otlp --tenant 5:0 --out december --addr vtselect:10471
+    #[command(verbatim_doc_comment)]
+    Export(ExportArguments),
+    /// Show who fills the disks: bytes, spans and the CPU time of queries
+    ///
+    /// --addr names a vtselect or a vtsingle. In a cluster, every copy of a span counts with its bytes.
+    ///
+    ///   vtctl usage --addr vtselect:10471
+    ///   vtctl usage service --step 1d --addr vtselect:10471
+    ///   vtctl usage key --where service=shop --addr vtselect:10471
+    #[command(verbatim_doc_comment)]
+    Usage(Box<UsageArguments>),
     /// Try a file of rules for --mask.config before it is switched on
     Mask {
         #[command(subcommand)]
@@ -304,6 +342,16 @@ fn setting(text: &str) -> Result<Value, String> {
     }
 }
 
+/// `NAME=VALUE` of a tenant. The node reads the value.
+fn tenant_setting(text: &str) -> Result<(String, String), &'static str> {
+    match text.split_once('=') {
+        Some((name @ ("retention" | "max_bytes" | "at_limit"), value)) => Ok((name.to_owned(), value.to_owned())),
+        _ => Err(
+            "expected retention=PERIOD (such as 90d), max_bytes=SIZE (such as 50GiB), or at_limit=refuse or drop_oldest_day",
+        ),
+    }
+}
+
 fn path(text: &str) -> Result<String, &'static str> {
     match text.starts_with('/') {
         true => Ok(text.to_owned()),
@@ -385,6 +433,9 @@ pub(crate) mod tests {
             ("settings retention", "retention=PERIOD"),
             ("settings retentionPeriod=3d", "retention=PERIOD"),
             ("settings replication_factor=x", "whole number"),
+            ("tenants 5:0", "<NAME=VALUE>"),
+            ("tenants retention=3d", "AccountID"),
+            ("tenants 5:0 days=3", "retention=PERIOD"),
             ("get metrics", "/metrics"),
             ("post /a /b", "'/b'"),
             ("erase traces", "--traceql"),

@@ -7,11 +7,13 @@ mod ask;
 mod commands;
 mod connection;
 mod erase;
+mod export;
 mod flags;
 mod mask;
 mod order;
 mod snapshots;
 mod table;
+mod usage;
 mod words;
 
 use answer::Answer;
@@ -39,6 +41,10 @@ enum Failed {
     Mask(#[from] mask::TrialError),
     #[error(transparent)]
     Erase(#[from] erase::EraseError),
+    #[error(transparent)]
+    Export(#[from] export::ExportError),
+    #[error(transparent)]
+    Usage(#[from] usage::UsageError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotSure(String),
     /// Said after what was done is shown
@@ -91,6 +97,15 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
                 out,
             };
             return Ok(erasing.run(&asked).await?);
+        }
+        Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted).await?)?,
+        Request::Usage(asked) => {
+            let body = usage::ask(caller, addrs, &asked).await?;
+            if !arguments.json {
+                let report: usage::Report = serde_json::from_str(&body)?;
+                return Ok(write!(out, "{}", report.render())?);
+            }
+            body
         }
         Request::Mask(MaskAction::Try { rules, choices }) => {
             serde_json::to_string(&mask::try_on_spans(caller, addrs, &rules, &choices).await?)?

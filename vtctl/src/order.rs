@@ -2,8 +2,10 @@
 
 use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, TransferAction};
 use super::erase::EraseArguments;
+use super::export::ExportArguments;
 use super::mask::MaskAction;
 use super::snapshots::SnapshotOrder;
+use super::usage::UsageArguments;
 use clap_complete::Shell;
 use serde_json::{Value, json};
 
@@ -27,6 +29,10 @@ pub(crate) enum Request {
     Mask(MaskAction),
     /// To a vtselect or a vtsingle, in several steps
     Erase(Box<EraseArguments>),
+    /// The same
+    Export(ExportArguments),
+    /// Of a vtselect or a vtsingle
+    Usage(Box<UsageArguments>),
     /// Asks no node
     Completions(Shell),
 }
@@ -71,6 +77,18 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Raft => Request::Question("/cluster/raft"),
         Command::Settings { change: None } => Request::Question("/cluster/settings"),
         Command::Settings { change: Some(body) } => with_yes("/cluster/settings", body, None),
+        Command::Tenants { tenant: None, .. } => Request::Question("/cluster/tenants"),
+        Command::Tenants {
+            tenant: Some(tenant),
+            changes,
+        } => {
+            let tenant = ("tenant".to_owned(), tenant.to_string());
+            with_yes(
+                "/cluster/tenants",
+                &changes.iter().cloned().chain([tenant]).collect(),
+                None,
+            )
+        }
         Command::Transfers { action } => match action {
             None => Request::Question("/cluster/transfers"),
             Some(TransferAction::Pause) => at_once("/cluster/transfers/pause", String::new()),
@@ -86,6 +104,8 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         },
         Command::Snapshot { action } => snapshot(action, unnamed),
         Command::Erase(asked) => Request::Erase(asked.clone()),
+        Command::Export(wanted) => Request::Export(wanted.clone()),
+        Command::Usage(asked) => Request::Usage(asked.clone()),
         Command::Mask { action } => Request::Mask(action.clone()),
         Command::Get { path } => Request::Get(path.clone()),
         Command::Post { path } => Request::Post(path.clone()),

@@ -198,7 +198,7 @@ fn plain(value: &Answer) -> String {
 }
 
 /// Columns as wide as their widest cell, two blanks between them.
-fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) {
+pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
         rows.iter()

@@ -1,7 +1,8 @@
 //! The flags of the query side.
 
+use crate::genai::PricesConfig;
 use crate::prometheus::write::RemoteWriteConfig;
-use crate::query::AllowPartial;
+use crate::query::{AllowPartial, GigabytePrice, PRICE_FLAG};
 use crate::ui::UiConfig;
 use clap::Args;
 use common::config::{ByteSize, ListenAddr, Period};
@@ -75,9 +76,25 @@ pub struct SelectConfig {
     #[arg(long = "http.disableCORS")]
     pub http_disable_cors: bool,
 
+    /// What it costs to keep a gigabyte (10⁹ bytes) on a disk for a month, such as 0.08. With it, usage is also shown as money
+    #[arg(long = PRICE_FLAG, value_name = "NUMBER")]
+    pub usage_gigabyte_price: Option<GigabytePrice>,
+
+    /// The currency of --usage.gigabytePrice, as it is shown
+    #[arg(long = "usage.currency", default_value = "USD", value_name = "TEXT")]
+    pub usage_currency: String,
+
+    /// Do not serve the Model Context Protocol at /select/mcp and /select/tempo/api/mcp, by which AI assistants ask about spans with
+    /// the right select
+    #[arg(long = "mcp.disable")]
+    pub mcp_disable: bool,
+
     /// No flag: bytes that other parts of the process may take
     #[arg(skip)]
     pub memory_of_others: u64,
+
+    #[command(flatten)]
+    pub prices: PricesConfig,
 
     #[command(flatten)]
     pub remote_write: RemoteWriteConfig,
@@ -129,7 +146,11 @@ impl Default for SelectConfig {
             jaeger_listen_addr: ListenAddr::default(),
             jaeger_max_clock_skew_adjust: Period::default(),
             http_disable_cors: false,
+            usage_gigabyte_price: None,
+            usage_currency: "USD".to_owned(),
+            mcp_disable: false,
             memory_of_others: 0,
+            prices: PricesConfig::default(),
             remote_write: RemoteWriteConfig::default(),
             ui: UiConfig::default(),
         }

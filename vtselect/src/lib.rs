@@ -4,17 +4,21 @@
 
 mod config;
 mod erase;
+mod export;
 pub mod findings;
+pub mod genai;
 mod go;
 pub mod http;
 pub mod jaeger;
 pub mod logsql;
+mod mcp;
 pub mod node;
 mod prometheus;
 pub mod query;
 mod router;
 pub mod tempo;
 mod ui;
+mod usage;
 mod zipkin;
 
 pub use config::SelectConfig;

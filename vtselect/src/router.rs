@@ -2,13 +2,16 @@
 
 use crate::SelectConfig;
 use crate::erase::{self, EraseApi, Erasers};
+use crate::export;
 use crate::http::count_bodies;
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
+use crate::mcp;
 use crate::prometheus::{self, PrometheusApi};
 use crate::query::QueryRunner;
 use crate::tempo::{self, StreamingQuerier, TempoApi};
 use crate::ui::{Program, UiApi};
+use crate::usage::UsageApi;
 use crate::zipkin::{self, ZipkinApi};
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
@@ -44,6 +47,8 @@ pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
     ("/jaeger.storage.v2.DependencyReader", Need::Right(Right::Select)),
     ("/jaeger.storage.v2.Capabilities", Need::Right(Right::Select)),
     ("/select/tempo", Need::SelectTogether),
+    (mcp::PATH_IN_TEMPO, Need::Right(Right::Select)),
+    (mcp::WELL_KNOWN, Need::Nothing),
     ("/tempopb.StreamingQuerier", Need::SelectTogether),
 ];
 
@@ -89,6 +94,15 @@ impl QueryApis {
     /// When the file that says what is written cannot be read, or something in it or in the flags is wrong.
     pub fn write_metrics(&self, cluster: Option<Arc<dyn ClusterView>>) -> io::Result<()> {
         prometheus::write::start(&self.config.remote_write, &self.prometheus, cluster)
+    }
+
+    /// The same with the prices of models, if a file has some. To be called within a runtime.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or something in it is wrong.
+    pub fn with_prices(self) -> io::Result<Self> {
+        self.runner.use_prices(self.config.prices.watch()?);
+        Ok(self)
     }
 
     /// The same with the calls that erase.
@@ -152,8 +166,13 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     }
     router = router.nest(prometheus::BASE, prometheus.router());
     router = router.nest(tempo::BASE, TempoApi::new(config, runner.clone()).router());
+    router = router.merge(UsageApi::new(config, runner.clone()).router());
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
+    router = router.merge(export::router(runner.clone()));
     router = router.nest(logsql::BASE, LogsqlApi::new(runner.clone()).router());
+    if !config.mcp_disable {
+        router = router.merge(mcp::router(runner.clone()));
+    }
     answering(router, &runner).merge(operators)
 }
 

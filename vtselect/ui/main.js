@@ -5,6 +5,7 @@ import { onUnknownUser } from './shared/api.js';
 import { base, go, path, watch } from './shared/address.js';
 import { fill, make } from './shared/dom.js';
 import { notLoaded, notice } from './shared/notice.js';
+import { style } from './shared/style.js';
 import { renew } from './shared/time.js';
 import { bar } from './frame/bar.js';
 import { modernise } from './frame/old_links.js';
@@ -19,16 +20,16 @@ const PAGES = /** @type {Record<string, string>} */ ({
   '': 'explore',
   trace: 'trace',
   compare: 'compare',
+  conversation: 'conversation',
   services: 'services',
   map: 'map',
   live: 'live',
   status: 'status',
+  usage: 'usage',
 });
 
 const forever = new AbortController().signal;
 const main = make('main', { id: 'main', tabindex: '-1' });
-/** @type {Map<string, Promise<void>>} Style sheets by their address */
-const styles = new Map();
 /** The path of the page that is open, or that is being loaded. @type {string | null} */
 let shown = null;
 let loads = 0;
@@ -104,17 +105,6 @@ function begin(module, what, place) {
 async function dealColours() {
   const [colour, all] = await Promise.all([import('./shared/colour.js'), services()]);
   colour.dealColours(all);
-}
-
-/** A page without its style sheet is still better than none. @param {string} href */
-function style(href) {
-  const known = styles.get(href);
-  if (known) return known;
-  const loaded = new Promise((/** @type {(done: void) => void} */ done) => {
-    document.head.append(make('link', { rel: 'stylesheet', href, onload: () => done(), onerror: () => done() }));
-  });
-  styles.set(href, loaded);
-  return loaded;
 }
 
 /** Links to pages change the address without loading all anew. @param {MouseEvent} event */

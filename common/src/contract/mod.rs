@@ -15,4 +15,4 @@ pub use error::{QueryError, WriteError};
 pub use memory::SharedMemory;
 pub use sink::{BatchWrite, SpanSink};
 pub use source::{AnswerStream, SpanSource, collect};
-pub use usage::{Usage, WaitFor};
+pub use usage::{Payer, Usage, WaitFor};

@@ -1,5 +1,6 @@
 //! What a query has taken so far.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -9,6 +10,23 @@ pub struct Usage {
     cpu: AtomicU64,
     is_urgent: AtomicBool,
     waits: [AtomicU64; WaitFor::ALL.len()],
+    /// Who pays for its CPU time, and how much of that others have paid before
+    payer: Mutex<Option<(Box<dyn Payer>, Duration)>>,
+}
+
+/// Keeps account of the CPU time of queries.
+pub trait Payer: std::fmt::Debug + Send + Sync {
+    fn pay(&self, cpu: Duration);
+}
+
+/// Only now is all of its time known: also that for what was done with the answers.
+impl Drop for Usage {
+    fn drop(&mut self) {
+        let cpu = self.cpu();
+        if let Some((payer, paid)) = self.payer.get_mut() {
+            payer.pay(cpu.saturating_sub(*paid));
+        }
+    }
 }
 
 /// What a query waits for before or while it is worked on.
@@ -58,6 +76,16 @@ impl Usage {
             true => self.cpu() / URGENT,
             false => self.cpu(),
         }
+    }
+
+    /// Has `payer` pay for all CPU time from now on, until another one does. The first also pays for what came before.
+    pub fn charge_to(&self, payer: Box<dyn Payer>) {
+        let (mut current, cpu) = (self.payer.lock(), self.cpu());
+        let paid = current.take().map(|(former, paid)| {
+            former.pay(cpu.saturating_sub(paid));
+            cpu
+        });
+        *current = Some((payer, paid.unwrap_or_default()));
     }
 
     pub fn add_cpu(&self, time: Duration) {

@@ -1,6 +1,6 @@
 //! The answer to a plan over a list of spans, by definition.
 
-use super::{aggregate, differences, graph, rows};
+use super::{aggregate, differences, graph, rows, usage};
 use crate::contract::{QueryContext, QueryError};
 use crate::ids::TraceId;
 use crate::query::eval::{self, CompiledFilter};
@@ -44,6 +44,10 @@ pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Ans
             stats: stats_of(spans),
         },
         Shape::ServiceGraph(query) => service_graph(plan, query, spans, context)?,
+        Shape::Usage(query) => Answer::Groups {
+            groups: usage::groups(query, &matching(plan, spans)?),
+            stats: stats_of(spans),
+        },
         Shape::Columns => columns(&matching(plan, spans)?, spans),
         Shape::SpanGroups(query) => {
             let grouping = SpanGrouping::new(&plan.filter, query)?;

@@ -7,6 +7,7 @@ mod differences;
 mod graph;
 mod rows;
 mod store;
+mod usage;
 
 pub use answer::answer;
 pub use store::MemoryStore;

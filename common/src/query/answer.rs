@@ -118,6 +118,7 @@ impl Answer {
                 of_groups(query.empty_groups())
             }
             Shape::ServiceGraph(query) => of_groups(query.empty_groups()),
+            Shape::Usage(query) => of_groups(query.empty_groups()),
             Shape::Columns => Self::Columns {
                 spans: BTreeMap::new(),
                 stats,

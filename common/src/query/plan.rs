@@ -69,6 +69,8 @@ pub enum Shape {
     /// each field. A store goes by what is frequent in it, and leaves out the times of a field that it has no room for: whoever merges
     /// answers sees by the sums what is whole.
     DifferencesOverTime(DifferencesQuery, usize),
+    /// What spans take of the disks, and queries of the CPUs: see [`super::usage`].
+    Usage(super::usage::UsageQuery),
 }
 
 impl Shape {
@@ -115,6 +117,7 @@ impl Plan {
             }
             Shape::DifferencesOverTime(query, _) => query.selection.check_alone()?,
             Shape::ServiceGraph(query) => query.check()?,
+            Shape::Usage(query) => query.check()?,
             Shape::Aggregate(query) => {
                 query.check()?;
                 let mut conditions = query

@@ -65,6 +65,11 @@ impl Used {
 }
 
 impl Quotas {
+    /// The tenants as their file has them now.
+    pub fn tenants(&self) -> Arc<Tenants> {
+        self.tenants.load_full()
+    }
+
     /// By the limits in `tenants`, as they are at the time.
     pub fn new(tenants: Reloaded<Tenants>) -> Arc<Self> {
         metrics::describe_counter!(

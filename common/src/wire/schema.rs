@@ -2,7 +2,7 @@
 //! changes them adds a schema beside the last one, and each node is asked in the newest one that it knows, too.
 
 use crate::query::scalar::{Bucket, BucketSize};
-use crate::query::{Filter, Function, FunctionKind, Plan, Shape};
+use crate::query::{Column, Filter, Function, FunctionKind, Plan, Shape};
 
 /// A form of plans and answers. Their bytes hold neither names nor numbers of fields: whoever changes a type that is in them
 /// makes another schema. Variants that are added behind the others of an enum leave the bytes of what was there as they were.
@@ -13,7 +13,7 @@ pub enum Schema {
     /// With expressions, typed comparisons, conditions on whole traces and summaries of traces, differences of spans; groups have
     /// typed keys and lie in one piece
     V2 = 2,
-    /// With waits of messages, calls that only an address names, and differences over time
+    /// With waits of messages, calls that only an address names, differences over time, and computed columns
     V3 = 3,
 }
 
@@ -39,10 +39,12 @@ impl Schema {
     pub fn for_plan(plan: &Plan, offered: &[u32]) -> Option<Self> {
         let mut newest_first = Self::ALL.into_iter().rev();
         let agreed = newest_first.find(|schema| offered.contains(&schema.number()))?;
-        (agreed >= Self::first_with(plan)).then_some(agreed)
+        // The walk over all columns takes a copy of the plan: it is made only during an upgrade.
+        let knows_columns = agreed >= Self::V3 || !has_computed_columns(plan.clone());
+        (knows_columns && agreed >= Self::first_with(plan)).then_some(agreed)
     }
 
-    /// The first schema that has all of a plan. A node of an earlier release cannot be asked for it.
+    /// The first schema that has all of a plan but its columns. A node of an earlier release cannot be asked for it.
     fn first_with(plan: &Plan) -> Self {
         let of_filter = |filter: &Filter| {
             if filter.is_of_first_release() {
@@ -61,7 +63,7 @@ impl Schema {
             | Shape::Ranking { .. } => Self::V1,
             Shape::ServiceGraph(query) if query.has_waits() || query.names_by_address() => Self::V3,
             Shape::ServiceGraph(_) => Self::V2,
-            Shape::DifferencesOverTime(..) => Self::V3,
+            Shape::DifferencesOverTime(..) | Shape::Usage(_) => Self::V3,
             Shape::Aggregate(query) => {
                 let conditions = query
                     .functions
@@ -82,12 +84,18 @@ impl Schema {
     }
 }
 
+fn has_computed_columns(mut plan: Plan) -> bool {
+    let mut found = false;
+    plan.each_column_mut(&mut |column| found |= matches!(column, Column::Computed(_)));
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ids::TenantId;
     use crate::query::traces::SummariesQuery;
-    use crate::query::{AggregateQuery, Column, Comparison, GroupKey, Order};
+    use crate::query::{AggregateQuery, Comparison, ComputedColumn, GroupKey, Order};
 
     #[test]
     fn nodes_agree_on_what_both_know() {
@@ -99,6 +107,17 @@ mod tests {
         assert_eq!((agreed(&[]), agreed(&[7, 8])), (None, None));
         assert_eq!(agreed(&Schema::offered()), Schema::ALL.last().copied());
         assert_eq!((Schema::of(1), Schema::of(0)), (Some(Schema::V1), None));
+    }
+
+    #[test]
+    fn computed_columns_need_the_third_schema() {
+        let computed = Column::Computed(ComputedColumn::new("c", Column::span("a").into()));
+        let plan = Plan {
+            shape: Shape::Summaries(SummariesQuery::new(1, Order::Newest, 1, vec![computed.into()])),
+            ..Plan::traces_by_id(TenantId(0), Vec::new())
+        };
+        assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
+        assert_eq!(Schema::for_plan(&plan, &[1, 2, 3]), Some(Schema::V3));
     }
 
     #[test]

@@ -22,6 +22,11 @@ impl Params {
         self.all(key).next().filter(|value| !value.is_empty())
     }
 
+    /// The key of each pair.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(key, _)| key.as_str())
+    }
+
     /// Whether `key` is there, be it empty.
     pub fn has(&self, key: &str) -> bool {
         self.all(key).next().is_some()

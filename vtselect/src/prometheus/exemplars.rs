@@ -1,6 +1,7 @@
 //! The spans behind the numbers of a selection, of which people open the traces: the slowest of each part of the time.
 
 use super::error::ApiError;
+use super::genai::FIRST_TOKENS;
 use super::label::Labels;
 use super::metric::{Family, Number};
 use super::selection::{Prepared, Scale, Selection};
@@ -46,9 +47,10 @@ pub(super) async fn slowest(
         ..selection
     };
     match selection.metric.of {
-        Family::Resources => Ok(Vec::new()),
+        // An exemplar has the duration of its span, which would be taken for the time to the first token.
+        Family::Resources | FIRST_TOKENS | Family::Usage | Family::UsageByKey => Ok(Vec::new()),
         Family::Calls => slowest_calls(session, selection).await,
-        Family::Spans | Family::CollectorSpans => slowest_spans(session, selection).await,
+        Family::Spans | Family::CollectorSpans | Family::GenAi(_) => slowest_spans(session, selection).await,
     }
 }
 

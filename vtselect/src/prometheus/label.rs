@@ -1,6 +1,7 @@
 //! Labels of metrics, and where their values come from. Any attribute can be one: `http_route` is the attribute `http.route`, of the
 //! resource or else of the span, and of calls `client_http_route` and `server_http_route` are those of either side.
 
+use super::genai::field_of;
 use super::metric::Family;
 use common::query::graph::{Connection, Side};
 use common::query::{AttrLevel, Column, KeyValue, SpanField};
@@ -22,6 +23,8 @@ pub(super) enum Origin {
     Connection,
     /// Which side recorded no span
     VirtualNode,
+    /// What bytes hold: the value at this place of a key
+    Part(usize),
     /// Columns of a span
     Columns {
         of: Side,
@@ -114,6 +117,9 @@ pub(super) fn own_labels(family: Family) -> &'static [&'static str] {
         Family::CollectorSpans => &["service_name", "span_name", "span_kind", "status_code"],
         Family::Calls => &["client", "server", "connection_type", "virtual_node"],
         Family::Resources => &["job", "instance"],
+        Family::Usage => &["service"],
+        Family::UsageByKey => &["service", "level", "key"],
+        Family::GenAi(spans) => spans.own_labels(),
     }
 }
 
@@ -136,13 +142,17 @@ fn known(family: Family, label: &str) -> Option<Origin> {
         (_, "job") => of_span(vec![Column::resource(NAMESPACE), Column::service()], Shown::Joined),
         (_, "instance") => of_span(vec![Column::resource(INSTANCE)], Shown::First),
         (Family::Resources, _) => return None,
-        (Family::Spans, "service") | (Family::CollectorSpans, "service_name") => {
+        (Family::UsageByKey, "level") => Origin::Part(0),
+        (Family::UsageByKey, "key") => Origin::Part(1),
+        (Family::Usage | Family::UsageByKey, "service") => of_span(vec![Column::service()], Shown::First),
+        (Family::Spans | Family::GenAi(_), "service") | (Family::CollectorSpans, "service_name") => {
             of_span(vec![Column::service()], Shown::First)
         }
         (_, "span_name") => of_span(field(SpanField::Name), Shown::First),
         (_, "span_kind") => of_span(field(SpanField::Kind), Shown::Kind),
         (_, "status_code") => of_span(field(SpanField::StatusCode), Shown::Status),
         (_, "status_message") => of_span(field(SpanField::StatusMessage), Shown::First),
+        (Family::GenAi(_), label) => of_span(vec![field_of(label)?.column()], Shown::First),
         _ => return None,
     })
 }

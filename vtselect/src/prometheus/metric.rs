@@ -1,5 +1,6 @@
 //! The metrics that are served, as generators of them name them: Tempo's, and those that the Collector makes and Jaeger reads.
 
+use super::genai::{GENAI_METRICS, GenAiSpans};
 use common::query::graph::Side;
 
 /// Label with a metric's name.
@@ -27,6 +28,12 @@ pub(super) enum Family {
     Calls,
     /// Resources
     Resources,
+    /// What spans use: see `usage`
+    Usage,
+    /// The same by the keys of attributes
+    UsageByKey,
+    /// Spans of models, tools or agents, with the label `service`
+    GenAi(GenAiSpans),
 }
 
 /// What a metric's number is.
@@ -37,6 +44,10 @@ pub(super) enum Number {
     Failures,
     /// Always 1
     One,
+    /// The sum of a number that spans have. Windows add up whole numbers: so it is counted in so many parts of one
+    Total {
+        parts: f64,
+    },
     /// Of a histogram, in a unit
     Sum(Unit),
     Buckets(Unit),
@@ -53,8 +64,8 @@ pub(super) struct Unit {
     pub(super) buckets: &'static [(&'static str, u64)],
 }
 
-const MILLI: u64 = 1_000_000;
-const SECOND: f64 = 1e9;
+pub(super) const MILLI: u64 = 1_000_000;
+pub(super) const SECOND: f64 = 1e9;
 
 /// Tempo's buckets for spans.
 const SPAN_SECONDS: Unit = Unit {
@@ -122,11 +133,16 @@ const fn call_seconds(side: Side) -> Unit {
     }
 }
 
-const fn metric(name: &'static str, of: Family, number: Number, help: &'static str) -> Metric {
+pub(super) const fn metric(name: &'static str, of: Family, number: Number, help: &'static str) -> Metric {
     Metric { name, of, number, help }
 }
 
 /// All metrics that are offered.
+pub(super) fn offered() -> impl DoubleEndedIterator<Item = &'static Metric> {
+    METRICS.iter().chain(GENAI_METRICS)
+}
+
+/// Those that are of all spans.
 pub(super) const METRICS: &[Metric] = &[
     metric("traces_spanmetrics_calls_total", Family::Spans, Number::Count, "spans"),
     metric(
@@ -344,6 +360,7 @@ impl Metric {
         match (histogram, self.number) {
             (Some(name), _) => ("histogram", name),
             (None, Number::One) => ("gauge", self.name),
+            (None, _) if self.is_stock() => ("gauge", self.name),
             (None, _) => ("counter", self.name),
         }
     }

@@ -10,6 +10,7 @@
 mod compute;
 mod error;
 mod exemplars;
+mod genai;
 mod handlers;
 mod label;
 mod lower;
@@ -26,6 +27,7 @@ mod session;
 mod shared_plans;
 #[cfg(test)]
 mod tests;
+mod usage;
 pub(crate) mod write;
 
 use crate::query::QueryRunner;

@@ -2,7 +2,8 @@
 
 use super::error::ApiError;
 use super::label::own_labels;
-use super::metric::{BUCKET, Family, METRICS, Metric, NAME, OLD_METRICS};
+use super::metric::{BUCKET, Family, METRICS, Metric, NAME, OLD_METRICS, offered};
+use super::usage::USAGE_METRICS;
 use promql_parser::label::Matcher;
 use promql_parser::parser::VectorSelector;
 
@@ -20,9 +21,9 @@ pub(super) fn named(selector: &VectorSelector) -> Result<Vec<Named>, ApiError> {
     if !has_name(selector) {
         return Err(ApiError::bad_request("a selector has to name a metric"));
     }
-    let old = OLD_METRICS.iter().filter(|metric| has_in_full(selector, metric.name));
-    let found: Vec<Named> = METRICS
-        .iter()
+    let old = OLD_METRICS.iter().chain(USAGE_METRICS);
+    let old = old.filter(|metric| has_in_full(selector, metric.name));
+    let found: Vec<Named> = offered()
         .chain(old)
         .filter_map(|metric| Some((metric, conditions(selector, metric.name)?)))
         .collect();
@@ -32,7 +33,8 @@ pub(super) fn named(selector: &VectorSelector) -> Result<Vec<Named>, ApiError> {
     Ok(found)
 }
 
-/// The same for `match[]`. Editors of queries may leave the name open: that means all metrics that have the labels.
+/// The same for `match[]`. Editors of queries may leave the name open: that means all metrics of all spans that have the
+/// labels.
 ///
 /// # Errors
 /// As for [`named`].

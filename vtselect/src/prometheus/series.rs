@@ -1,6 +1,6 @@
 //! Series: labels, and a value for each point in time. And how they are made of what storage answers.
 
-use super::label::{Labels, Origin, connection_labels, tell_of_resource};
+use super::label::{Labels, Origin, connection_labels, plain, tell_of_resource};
 use super::metric::{BUCKET, Family, NAME, Number};
 use super::selection::{Keep, Prepared, Scale};
 use crate::query::windows::{WindowSums, WindowTimes};
@@ -158,6 +158,7 @@ impl Prepared {
                 (Origin::Server, Some(edge)) => edge.server.to_string(),
                 (Origin::Connection, Some(edge)) => connection_labels(edge.connection).0.to_owned(),
                 (Origin::VirtualNode, Some(edge)) => connection_labels(edge.connection).1.to_owned(),
+                (Origin::Part(place), _) => keys.get(*place).copied().map(plain).unwrap_or_default(),
                 (Origin::Columns { columns, shown, .. }, _) => {
                     shown.text(keys.get(*first..first + columns.len()).unwrap_or_default())
                 }
@@ -175,7 +176,11 @@ impl Prepared {
     /// The numbers of a group, of a histogram by bucket. None where nothing was counted: a series begins with its first span or failure,
     /// and has all of its buckets from then on.
     fn numbers<'g>(&self, groups: &'g Groups, group: usize) -> Vec<(Option<&'static str>, Computed<'g>)> {
-        let computed = |function: &usize| Computed::of(groups, *function, group);
+        let in_parts = |computed| match (computed, self.selection.metric.number) {
+            (Computed::Sum(sum), Number::Total { parts }) => Computed::Sum((sum * parts).round()),
+            _ => computed,
+        };
+        let computed = |function: &usize| Computed::of(groups, *function, group).map(in_parts);
         let wanted: Vec<Computed<'_>> = self.functions.iter().filter_map(computed).collect();
         // The last one counts all.
         if matches!(wanted.last(), Some(Computed::Count(0))) {
@@ -224,11 +229,14 @@ impl Prepared {
                 times.map(|time| time.map(value)).collect()
             }
             Values::Sums(sums) => {
-                let parts = match (selection.metric.number, selection.scale) {
-                    (Number::Sum(unit), Scale::PerSecond) => unit.nanos * selection.windows.width as f64 / 1e9,
-                    (Number::Sum(unit), _) => unit.nanos,
-                    (_, Scale::PerSecond) => selection.windows.width as f64 / 1e9,
+                let of_one = match selection.metric.number {
+                    Number::Sum(unit) => unit.nanos,
+                    Number::Total { parts } => parts,
                     _ => 1.0,
+                };
+                let parts = match selection.scale {
+                    Scale::PerSecond => of_one * selection.windows.width as f64 / 1e9,
+                    _ => of_one,
                 };
                 let is_one = selection.metric.number == Number::One;
                 let value = |sum: i128| match sum {

@@ -11,7 +11,8 @@ use super::request::Call;
 use super::selection::{Prepared, Scale, Selection};
 use super::series::Series;
 use super::shared_plans::{Answered, SharedPlans};
-use crate::query::{QueryRequest, QuerySession};
+use super::usage::priced;
+use crate::query::{GigabytePrice, QueryRequest, QuerySession};
 use common::ids::TenantId;
 use common::query::{Answer, CatalogueQuery, Column, Filter, Groups, Plan, Shape};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use std::time::Duration;
 pub(super) struct PromqlSession {
     session: QuerySession,
     tenant: TenantId,
+    gigabyte_price: Option<GigabytePrice>,
     attributes: Option<Attributes>,
     shared_plans: Arc<SharedPlans>,
 }
@@ -41,6 +43,7 @@ impl PromqlSession {
         Ok(Self {
             session: api.runner.begin(tenant, timeout, asked).await?,
             tenant,
+            gigabyte_price: api.runner.gigabyte_price(),
             attributes: None,
             shared_plans: api.shared_plans.clone(),
         })
@@ -125,7 +128,7 @@ impl PromqlSession {
     /// The series of a selection. As they are, they have the name of their metric.
     pub(super) async fn select(&mut self, selection: Selection) -> Result<Vec<Series>, ApiError> {
         let (metric, is_plain) = (selection.metric, selection.scale == Scale::Latest);
-        let prepared = self.prepare(selection).await?;
+        let prepared = self.prepare(selection).await?.for_usage()?;
         let answer = self.groups(&prepared.plan).await?;
         let series = self.session.work(move |context| {
             let mut found = prepared.series(&answer.groups, context)?;
@@ -133,9 +136,9 @@ impl PromqlSession {
                 let names = found.iter_mut().map(|series| &mut series.labels);
                 names.for_each(|labels| drop(labels.insert(NAME.into(), metric.name.to_owned())));
             }
-            Ok(found)
+            Ok::<_, ApiError>(found)
         });
-        series.await
+        priced(metric, series.await?, self.gigabyte_price)
     }
 
     /// What `read` finds in the groups of a selection, each with the labels of its series.

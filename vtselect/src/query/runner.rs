@@ -2,19 +2,21 @@
 
 use super::admission::{Admission, Turn};
 use super::messages::WithMessages;
-use super::{AllowPartial, AnswerKind, Failure, FailureForm, QuerySession, asked_for_partial};
+use super::{AllowPartial, AnswerKind, Failure, FailureForm, GigabytePrice, QuerySession, asked_for_partial};
 use crate::SelectConfig;
+use crate::genai::Prices;
 use crate::http::Params;
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
 use common::ids::TenantId;
 use common::process::{is_memory_nearly_full, memory_beside};
 use common::query::{Answer, Plan};
+use common::reload::Reloaded;
 use common::running::{Caller, Queries};
 use common::schedule::WorkPool;
 use common::tenancy::Quotas;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Runs plans on a source within the configured limits. Shared by all front APIs.
@@ -28,7 +30,9 @@ pub struct QueryRunner {
     max_duration: Duration,
     slow: Duration,
     allow_partial: AllowPartial,
+    gigabyte_price: Option<GigabytePrice>,
     quotas: Option<Arc<Quotas>>,
+    prices: OnceLock<Reloaded<Prices>>,
 }
 
 /// What a client asks.
@@ -91,13 +95,35 @@ impl QueryRunner {
             max_duration: config.max_query_duration(),
             slow: config.search_log_slow_query_duration.into(),
             allow_partial: config.search_allow_partial_response,
+            gigabyte_price: config.usage_gigabyte_price,
             quotas: None,
+            prices: OnceLock::new(),
         }
     }
 
     /// The same within limits of tenants, if given.
     pub fn with_quotas(self, quotas: Option<Arc<Quotas>>) -> Self {
         Self { quotas, ..self }
+    }
+
+    /// Has all queries from now on compute costs with these prices. They are given once: later calls change nothing.
+    pub fn use_prices(&self, prices: Reloaded<Prices>) {
+        self.prices.get_or_init(|| prices);
+    }
+
+    /// The prices of models as they are now.
+    pub fn prices(&self) -> Arc<Prices> {
+        self.prices.get().map_or_else(Arc::default, Reloaded::load_full)
+    }
+
+    /// The limits of tenants, if there are any.
+    pub fn quotas(&self) -> Option<&Arc<Quotas>> {
+        self.quotas.as_ref()
+    }
+
+    /// What stored bytes cost, if a flag says so.
+    pub fn gigabyte_price(&self) -> Option<GigabytePrice> {
+        self.gigabyte_price
     }
 
     /// The threads for what takes long.
@@ -164,9 +190,11 @@ impl QueryRunner {
             source: self.source.clone(),
             pool: self.pool.clone(),
             tenant,
+            hides_scans: by.is_confined,
             at_work: Arc::new(self.queries.begin(tenant, by, Box::new(move || text.clone()), &context)),
             context,
             slow: self.slow,
+            prices: self.prices(),
             turn: None,
             is_answered: AtomicBool::new(false),
         }
@@ -240,7 +268,6 @@ mod tests {
     use common::config::{ByteSize, Period};
     use common::contract::AnswerStream;
     use common::query::CatalogueQuery;
-    use common::reload::Reloaded;
     use common::tenancy::Tenants;
     use futures::StreamExt;
     use tokio::sync::mpsc;

@@ -14,6 +14,12 @@ const PAGES = /** @type {const} */ ([
   ['live', 'Live'],
 ]);
 
+/** In the bar only while they are open. */
+const OF_THE_MENU = /** @type {const} */ ([
+  ['usage', 'Usage'],
+  ['status', 'Status'],
+]);
+
 /** @param {AbortSignal} signal */
 export function bar(signal) {
   const nav = make('nav', { 'aria-label': 'Pages' });
@@ -22,7 +28,7 @@ export function bar(signal) {
   const draw = () => {
     const here = path();
     home.href = link('', { from: null });
-    const pages = [...PAGES, ...(here === 'status' ? [/** @type {const} */ (['status', 'Status'])] : [])];
+    const pages = [...PAGES, ...OF_THE_MENU.filter(([to]) => to === here)];
     fill(
       nav,
       pages.map(([to, text]) => make('a', { href: link(to), 'aria-current': to === here ? 'page' : null }, text)),

@@ -22,6 +22,7 @@ const PAGES = /** @type {const} */ ([
   ['Services', 'services'],
   ['Map', 'map'],
   ['Live', 'live'],
+  ['Usage', 'usage'],
   ['Status', 'status'],
 ]);
 

@@ -70,6 +70,7 @@ function panel(close) {
       closing(() => void copyLink()),
       { hint: 'y' },
     ),
+    make('a', { class: 'choice', href: link('usage'), onclick: close }, 'Usage of the disks'),
     known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Status of the store'),
     (known?.user || known?.refusal) && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user ?? '' }),
     known?.version && title(`vt ${known.version}`),

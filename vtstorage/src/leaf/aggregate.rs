@@ -27,6 +27,7 @@ pub(super) mod rooted;
 pub(super) mod tests;
 mod uniq;
 mod update;
+pub(super) mod usage;
 
 use super::fanout;
 use super::filter::ColumnReuse;

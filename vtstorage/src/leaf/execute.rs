@@ -98,6 +98,7 @@ fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), Sto
         Shape::Catalogue(question) => Ok(parts.send(catalogue::answer(query, question)?, 0)?),
         Shape::Rows(what) => rows::rows(query, parts, what),
         Shape::ServiceGraph(what) => send_groups(query, parts, aggregate::service_graph(query, what)?),
+        Shape::Usage(what) => send_groups(query, parts, aggregate::usage::answer(query, what)?),
         Shape::Columns => {
             let spans = columns::count(query)?;
             let stats = query.take_stats();

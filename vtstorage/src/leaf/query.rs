@@ -7,7 +7,7 @@ use crate::engine::block::{BlockRows, Caching, KeptRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
 use crate::engine::rows::{RowSet, RowSource};
-use crate::engine::store::{HeadBatch, View};
+use crate::engine::store::{HeadBatch, Meter, View};
 use common::cluster::{Extent, SlotSet};
 use common::contract::{QueryContext, QueryError};
 use common::date::Date;
@@ -53,6 +53,8 @@ pub(super) struct Query {
     pub(super) view: View,
     pub(super) index: Arc<dyn TraceIndex>,
     pub(super) pool: Arc<WorkPool>,
+    /// `None` where the view is of no store
+    pub(super) meter: Option<Meter>,
     /// The slots and epochs that this node answers for; `None` on a single node, which answers for all
     extent: Option<RowExtent>,
     on_damage: OnDamage,
@@ -121,6 +123,7 @@ impl Query {
             view,
             index,
             pool,
+            meter: None,
             extent: None,
             on_damage: OnDamage::Fail,
             counters: Counters::default(),

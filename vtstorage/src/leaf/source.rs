@@ -1,11 +1,12 @@
 //! The engine as a source of answers.
 
+use super::aggregate::usage::cpu::named_by;
 use super::query::{Damage, Query, TraceIndex, leave_out};
 use super::stream::{Part, PartStream};
 use super::{Leaf, execute};
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::store::{BlockFinder, Engine, View};
+use crate::engine::store::{BlockFinder, Engine, NamedValues, View};
 use async_trait::async_trait;
 use common::cluster::{Extent, NodeAnswers, NodePart};
 use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
@@ -43,6 +44,7 @@ fn range_of(plan: &Plan) -> TimeRange {
         Shape::TracesById(_) | Shape::Search { .. } | Shape::Summaries(_) | Shape::SpanGroups(_) => TimeRange::ALL,
         Shape::Calls | Shape::ServiceGraph(_) => TimeRange::ALL,
         Shape::Ranking { .. } | Shape::Rows(_) | Shape::Columns | Shape::Aggregate(_) => plan.range,
+        Shape::Usage(_) => plan.range,
         Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => plan.range,
     }
 }
@@ -54,12 +56,23 @@ fn seen_by(engine: &Engine, plan: &Plan, context: &QueryContext, extent: Option<
         return engine.stored_view_of(range_of(plan), extent);
     }
     engine.note_query();
-    engine.view_of(range_of(plan), extent)
+    engine.view_of(plan.tenant, range_of(plan), extent)
 }
 
 fn query_of(engine: &Engine, plan: Plan, context: QueryContext, view: View) -> Result<Query, QueryError> {
     let index = Arc::new(engine.block_finder());
-    Query::new(plan, context, view, index, engine.query_pool().clone())
+    let mut query = Query::new(plan, context, view, index, engine.query_pool().clone())?;
+    query.meter = Some(engine.meter());
+    Ok(query)
+}
+
+/// Has the plan's tenant pay for the CPU time of the query. Nothing is kept of what an erasure looks for.
+fn charge(engine: &Engine, plan: &Plan, context: &QueryContext) {
+    let named = match context.is_for_erasure() {
+        true => NamedValues::default(),
+        false => named_by(&plan.candidates()),
+    };
+    context.usage().charge_to(engine.meter().payer(plan.tenant, named));
 }
 
 impl Leaf<'_> {
@@ -77,13 +90,17 @@ impl Leaf<'_> {
     ) -> Result<NodeAnswers, QueryError> {
         let damage = Damage::default();
         if !context.is_for_erasure() {
-            plan.range = self.0.kept_of(plan.range);
+            plan.range = self.0.kept_of(plan.tenant, plan.range);
         }
         // The catalogue is not cut by slots.
         let asked = Some(&extent).filter(|_| !matches!(plan.shape, Shape::Catalogue(_)));
         let (view, lacks) = seen_by(self.0, &plan, &context, asked);
         if lacks {
             damage.found();
+        }
+        // Who asks for nothing only wants to know whether this node is there.
+        if !extent.ranges.is_empty() || matches!(plan.shape, Shape::Usage(_)) {
+            charge(self.0, &plan, &context);
         }
         let query = query_of(self.0, plan, context, view)?;
         let answer = execute::start(query.restrict(extent, damage.clone()))?;
@@ -118,6 +135,7 @@ impl SpanSource for Engine {
         if lacks {
             leave_out(&context)?;
         }
+        charge(self, &plan, &context);
         execute::answers(query_of(self, plan, context, view)?.or_partial())
     }
 }

@@ -210,6 +210,26 @@ fn summaries_survive() {
 }
 
 #[test]
+fn usage_is_asked_only_of_nodes_that_know_it() {
+    use crate::query::usage::{SpanUsage, UsageQuery};
+    let of_spans = UsageQuery::Spans(SpanUsage {
+        by_part: true,
+        by: vec![Column::service()],
+        bounds: vec![UnixNanos(5)],
+    });
+    for (name, query) in [("usage of spans", of_spans), ("usage of the disk", UsageQuery::Disk)] {
+        let plan = Plan {
+            shape: Shape::Usage(query),
+            ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+        };
+        let bytes = encode_plan(&plan, Schema::V3).unwrap();
+        golden::same("plans-v3.txt", name, &bytes);
+        assert_eq!(decode_plan(&bytes, Schema::V3).unwrap(), plan);
+        assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
+    }
+}
+
+#[test]
 fn differences_over_time_are_asked_only_of_nodes_that_know_them() {
     let size = BucketSize::Week;
     let (selection, time) = (Filter::None, Some(Bucket { size, offset: 1.0 }));

@@ -57,7 +57,13 @@ const READ_OTHERWISE: &[(&str, &[&str])] = &[
             "/select/logsql/traces",
         ],
     ),
+    (
+        "clients of MCP, in `tests/e2e/python` and `vtselect::mcp`",
+        &["/select/mcp", "/select/tempo/api/mcp", "/.well-known/{*rest}"],
+    ),
+    ("the web interface in `tests/ui`, and `vtctl usage`", &["/select/usage"]),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
+    ("`vtctl export`, whose files DuckDB reads in `tests/e2e`", &["/select/export"]),
     ("people and language models", &["/select/tempo/api/v2/traces/diff"]),
 ];
 

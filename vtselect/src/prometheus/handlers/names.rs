@@ -3,7 +3,7 @@
 use super::super::PrometheusApi;
 use super::super::error::ApiError;
 use super::super::label::{Attributes, Labels, own_labels};
-use super::super::metric::{BUCKET, Family, METRICS, Metric, NAME, Number, Unit};
+use super::super::metric::{BUCKET, Family, METRICS, Metric, NAME, Number, Unit, offered};
 use super::super::read::read;
 use super::super::request::Call;
 use super::super::response::{self, list, success};
@@ -11,6 +11,7 @@ use super::super::selection::{Keep, Scale, Selection};
 use super::super::selector::{Named, matching};
 use super::super::series::label;
 use super::super::session::PromqlSession;
+use super::super::usage::USAGE_METRICS;
 use crate::http::json;
 use crate::query::windows::Windows;
 use axum::extract::{Path, State};
@@ -121,7 +122,8 @@ pub(in super::super) async fn label_values(
 ) -> Result<Response, ApiError> {
     let (mut named, windows, limit) = (named(&call)?, window(&call)?, call.limit()?);
     if name == NAME {
-        let all = METRICS.iter().filter(|_| !call.params.has("match[]"));
+        let all = offered().chain(USAGE_METRICS);
+        let all = all.filter(|_| !call.params.has("match[]"));
         let names = named.iter().map(|(metric, _)| *metric).chain(all);
         return Ok(texts(
             false,
@@ -130,7 +132,7 @@ pub(in super::super) async fn label_values(
         ));
     }
     if name == BUCKET && !call.params.has("match[]") {
-        let ends = METRICS.iter().filter_map(Metric::buckets).flat_map(Unit::ends);
+        let ends = offered().filter_map(Metric::buckets).flat_map(Unit::ends);
         return Ok(texts(false, ends.map(str::to_owned).collect(), limit));
     }
     if !call.params.has("match[]") {

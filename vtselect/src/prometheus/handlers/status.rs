@@ -1,10 +1,11 @@
 //! What there is to know without looking at spans.
 
 use super::super::error::ApiError;
-use super::super::metric::{METRICS, OLD_METRICS};
+use super::super::metric::{OLD_METRICS, offered};
 use super::super::read::formatted;
 use super::super::request::Call;
 use super::super::response::success;
+use super::super::usage::USAGE_METRICS;
 use crate::http::json;
 use axum::response::Response;
 use std::collections::BTreeMap;
@@ -13,9 +14,9 @@ use std::collections::BTreeMap;
 pub(in super::super) async fn metadata(call: Call) -> Result<Response, ApiError> {
     let (wanted, limit) = (call.params.get("metric"), call.limit()?);
     let old = OLD_METRICS.iter().filter(|_| wanted.is_some());
-    let metrics: BTreeMap<&str, (&str, &str)> = METRICS
-        .iter()
+    let metrics: BTreeMap<&str, (&str, &str)> = offered()
         .chain(old)
+        .chain(USAGE_METRICS)
         .rev()
         .map(|metric| {
             let (kind, name) = metric.kind();

@@ -9,6 +9,7 @@
 //! | `summaries`, `span_groups` | Have traces judged as a whole |
 //! | `reading` | Sees one plan through until all of its extent is read once |
 //! | `attempt` | One node's answer |
+//! | `usage` | Asks every node for all that it holds |
 //! | `answer_buffer` | Keeps it back until it counts |
 //! | `sent_rows` | Remembers what was let go before, so that another node can take over |
 //! | `weight` | How much memory an answer takes |
@@ -28,6 +29,7 @@ mod span_groups;
 mod summaries;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod weight;
 
 pub use source::ClusterSource;

@@ -7,6 +7,7 @@ use super::reading::{Asker, ExtentReading};
 use super::search::{search, slots_of};
 use super::span_groups;
 use super::summaries;
+use super::usage;
 use async_trait::async_trait;
 use common::cluster::{ClusterView, Extent};
 use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
@@ -101,6 +102,7 @@ async fn answer(asker: Asker, plan: Plan, extent: Extent) -> Result<(), QueryErr
             let query = query.clone();
             span_groups::answer(asker, plan, query, extent).await
         }
+        Shape::Usage(_) => usage::answer(asker, plan).await,
         _ => ExtentReading::run(asker, Arc::new(plan), extent).await,
     }
 }

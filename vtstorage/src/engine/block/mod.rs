@@ -9,21 +9,27 @@
 //! | `pages` | Decoded pages of columns, and their cache |
 //! | `read` | Columns and rows of a block, for queries and merges |
 //! | `stored` | What is known of a block while nobody reads it |
+//! | `items`, `weights`, `weighed` | What its bytes hold, and whose they are |
 
 pub mod header;
+mod items;
 pub mod layout;
 pub mod membership;
 mod pages;
 mod read;
 mod slot_rows;
 mod stored;
+mod weighed;
+mod weights;
 mod write;
 
 pub use header::BlockHeader;
+pub use items::Purpose;
 pub use pages::cache::PageCache;
 pub use read::{BlockRows, Parents};
 pub use slot_rows::KeptRows;
 pub use stored::{BlockSummary, StoredBlock};
+pub use weights::{BlockWeights, GroupWeights, Weight};
 pub use write::{encode, encode_without};
 
 use crate::engine::batch::SpanBatch;
@@ -83,6 +89,11 @@ pub trait ChunkSource: Send + Sync + 'static {
             block: block.0,
             chunk: format!("header, day {day}"),
         })
+    }
+
+    /// The record of a block's weights, if there is one that can be read.
+    fn weights(&self, _day: u32, _block: BlockId) -> Option<Vec<u8>> {
+        None
     }
 
     /// Where decoded pages are kept, if anywhere. Block ids must be unique in it.

@@ -1,7 +1,9 @@
 //! Blocks as views hold them: what rules a block out for a query is in memory, its header is read when the block is.
 //! Headers are kept elsewhere, within a budget.
 
+use crate::engine::block::items::column_bytes;
 use crate::engine::block::pages::cache::{Cached, PageKey};
+use crate::engine::block::weights::Weight;
 use crate::engine::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::engine::error::StorageError;
 use crate::engine::rows::SupersededRows;
@@ -14,12 +16,19 @@ use std::sync::{Arc, OnceLock};
 #[derive(Clone, Debug, PartialEq)]
 pub struct BlockSummary {
     pub rows: u32,
+    pub traces: u32,
+    /// Of its chunks, and of the columns that stand in its header
+    pub bytes: u64,
     pub epoch: Epoch,
     pub min_start: u64,
     pub max_start: u64,
     pub max_duration: u64,
+    /// Bytes of its long texts when they are read
+    pub pooled_bytes: u64,
     /// Those with rows in it, ascending
     pub tenants: Box<[TenantId]>,
+    /// How many each of them has
+    pub tenant_rows: Box<[u32]>,
 }
 
 impl BlockSummary {
@@ -27,17 +36,21 @@ impl BlockSummary {
         let with_rows = header.tenants.iter().filter(|tenant| tenant.rows > 0);
         Self {
             rows: header.rows,
+            traces: header.traces,
+            bytes: column_bytes(header),
             epoch: header.epoch,
             min_start: header.min_start,
             max_start: header.max_start,
             max_duration: header.max_duration,
-            tenants: with_rows.map(|tenant| TenantId(tenant.tenant)).collect(),
+            pooled_bytes: header.pool.as_ref().map_or(0, |pool| pool.text_bytes),
+            tenants: with_rows.clone().map(|tenant| TenantId(tenant.tenant)).collect(),
+            tenant_rows: with_rows.map(|tenant| tenant.rows).collect(),
         }
     }
 
     /// Bytes of memory held.
     pub fn size(&self) -> usize {
-        size_of::<Self>() + size_of_val::<[TenantId]>(&self.tenants)
+        size_of::<Self>() + size_of_val::<[TenantId]>(&self.tenants) + size_of_val::<[u32]>(&self.tenant_rows)
     }
 }
 
@@ -50,6 +63,7 @@ pub struct StoredBlock {
     chunks: Arc<dyn ChunkSource>,
     /// Set where the stored header is about to go, or never was
     held: OnceLock<Arc<BlockHeader>>,
+    pub(super) tenant_weights: OnceLock<Box<[Weight]>>,
 }
 
 impl fmt::Debug for StoredBlock {
@@ -71,6 +85,7 @@ impl StoredBlock {
             superseded: Arc::default(),
             chunks,
             held: OnceLock::new(),
+            tenant_weights: OnceLock::new(),
         }
     }
 

@@ -69,6 +69,28 @@ impl Segments {
         }
     }
 
+    /// Its bytes that lie in the header.
+    pub fn header_bytes(&self) -> usize {
+        match &self.home {
+            Home::Here(bytes) => bytes.len(),
+            _ => 0,
+        }
+    }
+
+    /// Its bytes that lie in a chunk with those of other streams.
+    pub fn shared_bytes(&self) -> usize {
+        match &self.home {
+            Home::Shared { start, end, .. } => end.saturating_sub(*start) as usize,
+            _ => 0,
+        }
+    }
+
+    /// The chunks that hold nothing but it.
+    pub fn own_chunks(&self) -> impl Iterator<Item = ChunkId> + '_ {
+        let all = self.chunks(0).map(|(chunk, _)| chunk);
+        all.filter(|_| matches!(self.home, Home::Chunks))
+    }
+
     /// Whether there is one segment, no more.
     pub fn is_one(&self) -> bool {
         self.firsts.len() == 1

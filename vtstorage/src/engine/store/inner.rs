@@ -21,15 +21,18 @@ use crate::engine::store::control::counters::Counters;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::control::day::StoreDay;
 use crate::engine::store::control::erasures::Erasures;
+use crate::engine::store::control::expiry::ExpiryControl;
 use crate::engine::store::control::flushes::FlushControl;
 use crate::engine::store::control::hints::Hints;
 use crate::engine::store::control::merges::MergeControl;
 use crate::engine::store::control::own_bin::OwnBin;
+use crate::engine::store::control::query_cpu::QueryCpu;
 use crate::engine::store::control::retention::StoreRetention;
 use crate::engine::store::control::retention_floor::RetentionFloor;
 use crate::engine::store::control::retired::Retired;
 use crate::engine::store::control::signal::Signal;
 use crate::engine::store::control::syncer::Syncer;
+use crate::engine::store::control::waiting_events::WaitingEvents;
 use crate::engine::store::disk::chunks::ChunkStore;
 use crate::engine::store::disk::rocks::Rocks;
 use crate::engine::store::log::dedup::RequestDedup;
@@ -67,6 +70,7 @@ pub(crate) struct StoreInner {
     pub(crate) heads: Heads,
     pub(crate) erasures: Erasures,
     pub(crate) hints: Hints,
+    pub(crate) waiting_events: WaitingEvents,
     pub(crate) dedup: Arc<RequestDedup>,
     pub(crate) packer: WalPacker,
     pub(crate) unpacker: Unpacker,
@@ -78,6 +82,9 @@ pub(crate) struct StoreInner {
     pub(crate) flushes: FlushControl,
     pub(crate) merges: MergeControl,
     pub(crate) maintenance: Signal,
+    pub(crate) expiry: ExpiryControl,
+    pub(crate) weighing: Signal,
+    pub(crate) query_cpu: Arc<QueryCpu>,
     /// Held by whoever changes which blocks and partitions there are: the first of all locks
     pub(crate) commit: Mutex<()>,
     /// What queries may still see though it is gone
@@ -146,6 +153,7 @@ impl StoreInner {
                 found.partitions,
             ),
             hints: found.hints,
+            waiting_events: WaitingEvents::default(),
             erasures: Erasures::default(),
             dedup: Arc::new(RequestDedup::new(config.storage_max_seen_requests)),
             packer: WalPacker::default(),
@@ -157,6 +165,9 @@ impl StoreInner {
             flushes: FlushControl::new(found.flushed),
             merges: MergeControl::default(),
             maintenance: Signal::default(),
+            expiry: ExpiryControl::default(),
+            weighing: Signal::default(),
+            query_cpu: Arc::default(),
             commit: Mutex::default(),
             retired: Mutex::default(),
             next_block: found.next_block.into(),
@@ -199,9 +210,19 @@ impl StoreInner {
         }
     }
 
-    /// Which spans are taken from clients now: none that would be out of sight at once.
+    /// As [`Self::window`], of any tenant. One with days of its own may have lost one since its spans were validated: they are taken,
+    /// and not shown.
+    pub(crate) fn window_for(&self, tenant: TenantId) -> Window {
+        let mut window = self.window();
+        if let Some(own) = self.retention_floor.tenants().get(tenant) {
+            window.first_day = window.first_day.min(own.first_day.saturating_sub(1));
+        }
+        window
+    }
+
+    /// Which spans are taken now from clients of tenants that are not listed: none that would be out of sight at once.
     pub(crate) fn window(&self) -> Window {
-        let first_shown = self.retention_floor.first_day();
+        let first_shown = self.retention_floor.shown().general();
         if self.retention_floor.is_agreed() {
             return Window::from_day(first_shown);
         }

@@ -13,12 +13,14 @@
 //! | `inner` | [`StoreInner`](inner::StoreInner), which holds all of these, and the order of its locks |
 //! | `damage` | Finds blocks that cannot be read and takes them out of sight |
 //! | `trace_index` | Finds the blocks of a trace |
+//! | `usage` | Who fills the disk |
 //! | `repeats` | Keeps one record of each span in sight |
-//! | `write` | Takes spans of clients and of other nodes |
+//! | `write` | Takes spans of clients and of other nodes, and events that come apart from their spans |
 //! | `upkeep` | Flush, merge, retention and what else happens later |
 //! | `recovery` | Puts in order what a stop has left behind |
 //! | `hints` | Writes kept for nodes that are away |
 //! | `erasure` | Takes what is erased out of all of these |
+//! | `expiry` | Deletes spans that their tenant no longer keeps, of days that others keep |
 //! | `engine` | [`Engine`], the door: opens the store, runs its threads, hands calls on |
 
 mod control;
@@ -26,6 +28,7 @@ mod damage;
 mod disk;
 mod engine;
 mod erasure;
+mod expiry;
 mod hints;
 mod inner;
 mod log;
@@ -36,6 +39,7 @@ mod repeats;
 mod setup;
 mod trace_index;
 mod upkeep;
+mod usage;
 mod write;
 
 #[cfg(test)]
@@ -44,6 +48,7 @@ pub(crate) mod testing;
 mod tests;
 
 pub(crate) use control::background;
+pub use control::query_cpu::{CpuAccount, NamedValues};
 pub use control::retention::KEEPS_ALL;
 pub use disk::catalogue::{Catalogue, Seen, SpanName};
 pub use disk::damage_record::Damaged;
@@ -59,4 +64,5 @@ pub use setup::environment::Environment;
 pub use setup::failpoint::{Failpoint, Failpoints};
 pub use trace_index::BlockFinder;
 pub use upkeep::gauges::EngineStats;
+pub use usage::{Meter, StoredBytes};
 pub(crate) use write::part_of;

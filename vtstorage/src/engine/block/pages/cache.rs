@@ -4,6 +4,7 @@
 
 use crate::engine::block::layout::Layout;
 use crate::engine::block::slot_rows::{SlotMinutes, SlotRows};
+use crate::engine::block::weights::{BlockWeights, GroupWeights};
 use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::codec::Unpacker;
 use crate::engine::numbers::Numbers;
@@ -40,6 +41,8 @@ pub(in crate::engine::block) enum Cached {
     Firsts(Arc<[u32]>),
     /// What a query found
     Groups(Arc<Groups>),
+    Weights(Arc<BlockWeights>),
+    GroupWeights(Arc<GroupWeights>),
 }
 
 /// Names what is kept of a block. Streams are those that its header names.
@@ -67,6 +70,10 @@ pub(in crate::engine::block) enum PageKey {
     MinutesBegun { first_row: u32 },
     /// What a query found, by a hash of all that it asked
     Groups { question: [u64; 2] },
+    /// Whose its bytes are
+    Weights,
+    /// The same as a query found it, by a hash of all that it asked
+    GroupWeights { question: [u64; 2] },
 }
 
 #[derive(Clone, Debug)]
@@ -85,6 +92,8 @@ impl Weighter<(BlockId, PageKey), Cached> for BySize {
             Cached::AllTexts(texts) => texts.size(),
             Cached::Rows(rows) => rows.size(),
             Cached::Groups(groups) => groups.memory_bytes(),
+            Cached::Weights(weights) => weights.size(),
+            Cached::GroupWeights(weights) => weights.size(),
         };
         size as u64 + ENTRY
     }

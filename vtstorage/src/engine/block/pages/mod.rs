@@ -2,7 +2,9 @@
 //! other requests decoded.
 
 pub(super) mod cache;
+mod pooled;
 pub(super) mod prefetch;
+mod sizes;
 pub(super) mod wanted;
 mod whole;
 
@@ -273,7 +275,7 @@ impl<'b> Pages<'b> {
         let end = stream.segments.end_of(chunk, stream.count);
         let (values, bytes) = segment.page(segment.page_of(value), end)?;
         let key = (stream.segments.stream, values.start);
-        let data = Arc::new(stream.decode(bytes, values.len(), &mut self.unpacker)?);
+        let data = Arc::new(self.decode_texts(stream, bytes, values.len())?);
         let page = Page { values, data };
         self.texts.insert(key, page.clone());
         self.share(page_key(key), Cached::Texts(page.clone()));

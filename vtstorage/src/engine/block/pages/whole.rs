@@ -78,7 +78,7 @@ impl Pages<'_> {
         }
         self.each_page(&stream.segments, stream.count, |pages, page, count| {
             let before = texts.size();
-            texts.append(&stream.decode(page, count, &mut pages.unpacker)?);
+            texts.append(&pages.decode_texts(stream, page, count)?);
             Ok(texts.hold_since(before)?)
         })?;
         texts.shrink_to_fit();
@@ -139,7 +139,7 @@ impl Pages<'_> {
 
     /// Calls `visit` with the bytes of each page of a stream and the number of its values. What is read for it alone is
     /// kept nowhere.
-    fn each_page(
+    pub(super) fn each_page(
         &mut self,
         segments: &Segments,
         count: u32,

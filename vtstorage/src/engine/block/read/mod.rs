@@ -17,6 +17,7 @@ mod present;
 mod prune;
 mod slots;
 pub(super) mod values;
+mod weigh;
 
 pub use parents::Parents;
 
@@ -29,7 +30,7 @@ use crate::engine::block::{Block, Caching};
 use crate::engine::codec::IntStream;
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
-use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, TraceRuns};
+use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, TraceRuns, load_computed};
 use common::cluster::SlotSet;
 use common::ids::{TenantId, TraceId};
 use common::query::{AttrLevel, Column};
@@ -174,6 +175,7 @@ impl RowSource for BlockRows<'_> {
             } => self.attr(&self.header().columns.spans, key, want),
             Column::Event { field, index } => self.event(field, *index, want),
             Column::Link { field, index } => self.link(field, *index, want),
+            Column::Computed(column) => load_computed(self, column, want),
         }
     }
 

@@ -69,6 +69,7 @@ impl StoreInner {
                 let index = self.rocks.family(&index)?;
                 batch.delete_cf(&index, keys::header(*id)?);
                 batch.delete_cf(&index, keys::superseded(*id)?);
+                batch.delete_cf(&index, keys::weights(*id)?);
                 batch.put_cf(&meta, keys::unowned(*day, *id), []);
             }
         }

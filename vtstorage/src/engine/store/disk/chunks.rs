@@ -169,6 +169,12 @@ impl ChunkSource for ChunkStore {
         Ok(header)
     }
 
+    fn weights(&self, day: u32, block: BlockId) -> Option<Vec<u8>> {
+        let db = self.rocks.db();
+        let family = db.cf_handle(&Partition::new(day).index)?;
+        db.get_cf(&family, keys::weights(block).ok()?).ok()?
+    }
+
     fn pages(&self) -> Option<&PageCache> {
         Some(&self.pages)
     }

@@ -6,6 +6,7 @@
 //! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the limits of the disk that the store has lived with |
 //! | `default` | `mretention` | for how long a store that is alone keeps spans: see `control::retention` |
 //! | `default` | `mbin` | JSON: the bin of a store that is alone, see `control::own_bin` |
+//! | `default` | `mtenants` | JSON: the retentions and quotas of tenants in a store that is alone, see `control::own_tenants` |
 //! | `default` | `mspared` | day u64: while there are earlier ones, the bin does not count for the limits of the disk |
 //! | `default` | `mlog_mark` | number and time of the last mark in the log: u64, u64 |
 //! | `default` | `ma` time u64 | the first block that was made from then on: u64 |
@@ -13,16 +14,20 @@
 //! | `default` | `e` id u64 | JSON: how far the store has come with an erasure |
 //! | `default` | `l` id u64 | the list of an erasure, as text |
 //! | `default` | `w` day u32 | empty: files of the day may hold what was erased |
+//! | `default` | `x` day u32 | empty: files of the day may hold spans that their tenant no longer keeps |
 //! | `default` | `p` day u32 | partition record |
+//! | `default` | `q` hour u64 | version, the CPU time of each tenant's queries: see `usage::cpu_records` |
 //! | `default` | `u` day u32, block u64 | empty: the block has chunks but no header |
 //! | `wal`, `quarantine` | sequence u64 | WAL record |
 //! | `seen` | bucket u64, request id u128, then the epoch u32 and the lowest slot u16 unless the request is here whole | slots |
 //! | `hints` | target u64, number u64 | hint record |
 //! | `hint_index` | target u64, number u64 | version, bytes u32, time received u64 |
+//! | `events` | number u64 | version, tenant u64, a carrier of events in OTLP |
 //! | `day@…` | block u64, stream u16, segment u16 | chunk |
 //! | `index@…` | `h` block u32 | version, bytes of chunks u32, block header |
 //! | `index@…` | `s` block u32 | version, a bit for each row in words u64: which rows are superseded |
 //! | `index@…` | `t` tenant u64, trace hash u64, block u32 | empty |
+//! | `index@…` | `w` block u32 | version, whose the bytes of a large block are: see `block::weights` |
 //! | `index@…` | `n` tenant u64, kind u32, length of service u32, service, name | version, first u64, last u64 |
 
 use super::catalogue::{Seen, SpanName};
@@ -55,6 +60,8 @@ pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
 pub(crate) const RETENTION: &[u8] = b"mretention";
 /// Key of the bin of a store that is alone.
 pub(crate) const BIN: &[u8] = b"mbin";
+/// Key of the retentions and quotas of tenants in a store that is alone.
+pub(crate) const TENANTS: &[u8] = b"mtenants";
 /// Key of the first day that a limit of the disk has left when it was accepted.
 pub(crate) const SPARED: &[u8] = b"mspared";
 
@@ -67,11 +74,14 @@ pub(crate) const AROUND_NAMES: [&[u8]; 2] = [b"a", b"z"];
 pub(crate) const ERASURE: u8 = b'e';
 const ERASURE_LIST: u8 = b'l';
 pub(crate) const UNSCOURED: u8 = b'w';
+pub(crate) const UNRECLAIMED: u8 = b'x';
 pub(crate) const PARTITION: u8 = b'p';
 pub(crate) const UNOWNED: u8 = b'u';
 pub(crate) const HEADER: u8 = b'h';
 pub(crate) const SUPERSEDED: u8 = b's';
 pub(crate) const TRACE: u8 = b't';
+const WEIGHTS: u8 = b'w';
+pub(crate) const QUERY_CPU: u8 = b'q';
 pub(crate) const NAME: u8 = b'n';
 
 /// Bytes of a trace key before the block: what a look-up knows.
@@ -81,6 +91,7 @@ const NAME_VERSION: u8 = 1;
 const HEADER_VERSION: u8 = 1;
 const SUPERSEDED_VERSION: u8 = 1;
 const HINT_VERSION: u8 = 1;
+const EVENTS_VERSION: u8 = 1;
 
 pub(crate) fn partition(day: u32) -> [u8; 5] {
     let mut key = [PARTITION; 5];
@@ -130,6 +141,22 @@ pub(crate) fn unscoured(day: u32) -> Vec<u8> {
 
 pub(crate) fn unscoured_day(key: &[u8]) -> Option<u32> {
     Some(u32::from_be_bytes(key.strip_prefix(&[UNSCOURED])?.try_into().ok()?))
+}
+
+pub(crate) fn unreclaimed(day: u32) -> Vec<u8> {
+    [&[UNRECLAIMED][..], &day.to_be_bytes()].concat()
+}
+
+pub(crate) fn unreclaimed_day(key: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(key.strip_prefix(&[UNRECLAIMED])?.try_into().ok()?))
+}
+
+pub(crate) fn query_cpu(hour: u64) -> Vec<u8> {
+    [&[QUERY_CPU][..], &hour.to_be_bytes()].concat()
+}
+
+pub(crate) fn query_cpu_hour(key: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(key.strip_prefix(&[QUERY_CPU])?.try_into().ok()?))
 }
 
 pub(crate) fn arrival(at: UnixNanos) -> Vec<u8> {
@@ -211,6 +238,19 @@ pub(crate) fn hint_entry_of(value: &[u8]) -> Result<(u32, UnixNanos), StorageErr
     }
 }
 
+pub(crate) fn events_value(tenant: TenantId, carrier: &[u8]) -> Vec<u8> {
+    [&[EVENTS_VERSION][..], &tenant.0.to_be_bytes(), carrier].concat()
+}
+
+pub(crate) fn events_of(value: &[u8]) -> Result<(TenantId, &[u8]), StorageError> {
+    const WHAT: &str = "a record of events that wait";
+    match (value.first(), value.get(1..).and_then(<[u8]>::split_first_chunk::<8>)) {
+        (Some(&EVENTS_VERSION), Some((tenant, carrier))) => Ok((TenantId(u64::from_be_bytes(*tenant)), carrier)),
+        (Some(found), _) if *found > EVENTS_VERSION => Err(StorageError::newer(WHAT, *found, EVENTS_VERSION)),
+        _ => Err(StorageError::corrupt(WHAT, "version or length")),
+    }
+}
+
 pub(crate) fn chunk(block: BlockId, chunk: ChunkId) -> [u8; 12] {
     let mut key = [0; 12];
     key[..8].copy_from_slice(&block.0.to_be_bytes());
@@ -273,6 +313,12 @@ pub(crate) fn header_of(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
 pub(crate) fn superseded(block: BlockId) -> Result<[u8; 5], StorageError> {
     let mut key = header(block)?;
     key[0] = SUPERSEDED;
+    Ok(key)
+}
+
+pub(crate) fn weights(block: BlockId) -> Result<[u8; 5], StorageError> {
+    let mut key = header(block)?;
+    key[0] = WEIGHTS;
     Ok(key)
 }
 

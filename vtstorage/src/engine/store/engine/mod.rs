@@ -6,6 +6,8 @@ mod damage;
 mod erasure;
 mod open;
 mod replica;
+mod tenants;
+mod usage;
 
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{blocking, no_thread};
@@ -73,8 +75,10 @@ impl Engine {
         engine.start("vt-flush", StoreInner::run_flushes)?;
         engine.start("vt-merge", StoreInner::run_merges)?;
         engine.start("vt-maintenance", StoreInner::run_maintenance)?;
+        engine.start("vt-expiry", StoreInner::run_expiry)?;
         engine.start("vt-scrub", StoreInner::run_scrub)?;
         engine.start("vt-sync", StoreInner::run_syncs)?;
+        engine.start("vt-weigh", StoreInner::run_weighing)?;
         Ok(engine)
     }
 
@@ -88,10 +92,11 @@ impl Engine {
         Ok(())
     }
 
-    /// What queries see now: all that was acknowledged before and is not in the bin, each span once.
+    /// What queries see now: all that was acknowledged before and is not in the bin, each span once. It has the days that any tenant
+    /// sees; [`Self::view_of`] has those of one.
     pub fn view(&self) -> View {
         let mut view = self.inner.heads.view();
-        view.keep_from(self.inner.retention_floor.first_day());
+        view.keep_from_each(self.inner.retention_floor.shown());
         view
     }
 
@@ -125,7 +130,7 @@ impl Engine {
         self.inner.day.today()
     }
 
-    /// The first day that is shown now.
+    /// The first day that is shown now, of tenants that are not listed.
     pub fn first_day_kept(&self) -> u32 {
         self.inner.window().first_day
     }
@@ -331,6 +336,8 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
         &inner.flushes.signal,
         &inner.merges.signal,
         &inner.maintenance,
+        &inner.expiry.signal,
+        &inner.weighing,
         &inner.syncer.signal,
         &inner.damages.signal,
     ];

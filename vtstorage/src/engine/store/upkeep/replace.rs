@@ -67,6 +67,7 @@ impl StoreInner {
             let index = self.rocks.family(&Partition::new(input.day).index)?;
             let short = keys::short(input.id)?;
             batch.delete_cf(&index, keys::header(input.id)?);
+            batch.delete_cf(&index, keys::weights(input.id)?);
             if !input.superseded.is_empty() {
                 batch.delete_cf(&index, keys::superseded(input.id)?);
             }

@@ -1,0 +1,243 @@
+//! `vtctl usage`: asks a vtselect or a vtsingle who fills the disks, and prints it as tables.
+
+use super::ask::{self, AskError, escaped};
+use super::connection::Caller;
+use super::table::render_rows;
+use clap::Args;
+use common::date::Date;
+use common::ids::TenantId;
+use hyper::Method;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// By an attribute of spans, the first question reads blocks.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+#[derive(Args, Clone, PartialEq, Eq, Debug)]
+pub(crate) struct UsageArguments {
+    /// tenant, service, operation, key (what each attribute takes), or the name of an attribute, such as team
+    #[arg(default_value = "tenant")]
+    by: String,
+    /// Whose spans, such as 1:0. Default: the user's own tenant, or 0:0
+    #[arg(long, value_name = "TENANT")]
+    tenant: Option<TenantId>,
+    /// Only spans with this value, such as service=shop. May be repeated
+    #[arg(long = "where", value_name = "NAME=VALUE")]
+    conditions: Vec<String>,
+    /// Only spans that start at this time or later: such as 2026-12-20 or 2026-12-20T08:00:00Z, or seconds since 1970
+    #[arg(long, value_name = "TIME")]
+    start: Option<String>,
+    /// The same, before this time
+    #[arg(long, value_name = "TIME")]
+    end: Option<String>,
+    /// Also show the bytes of each hour or day: 1h, 1d
+    #[arg(long, value_name = "PERIOD")]
+    step: Option<String>,
+    /// How many rows to show. The others are added up
+    #[arg(long, default_value = "20", value_name = "NUMBER")]
+    limit: String,
+}
+
+/// Why there is nothing to show.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UsageError {
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    #[error("{0}. --addr has to name a vtselect or a vtsingle of a release that tells usage")]
+    WrongNode(AskError),
+}
+
+/// The answer of the first node that gives one.
+pub(crate) async fn ask(caller: &Caller, addrs: &[String], arguments: &UsageArguments) -> Result<String, UsageError> {
+    if let Some(tenant) = arguments.tenant {
+        caller.set_tenant(tenant);
+    }
+    let (path, mut failed) = (arguments.path(), AskError::NoAddress);
+    for addr in addrs {
+        match ask::of(caller, addr, Method::GET, &path, "", PATIENCE).await {
+            Err(error @ AskError::Unreachable { .. }) => failed = error,
+            Err(error @ AskError::Refused { status: 404, .. }) => return Err(UsageError::WrongNode(error)),
+            answer => return Ok(answer?),
+        }
+    }
+    Err(UsageError::WrongNode(failed))
+}
+
+impl UsageArguments {
+    fn path(&self) -> String {
+        let times = [("start", &self.start), ("end", &self.end), ("step", &self.step)];
+        let given = times
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        let conditions = self.conditions.iter().map(|condition| ("where", condition));
+        let all = [("by", &self.by), ("limit", &self.limit)]
+            .into_iter()
+            .chain(given)
+            .chain(conditions);
+        let pairs: Vec<String> = all.map(|(name, value)| format!("{name}={}", escaped(value))).collect();
+        format!("/select/usage?{}", pairs.join("&"))
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Report {
+    by: String,
+    times: Vec<u64>,
+    price: Option<Price>,
+    total: Figures,
+    rows: Vec<Figures>,
+    others: Option<Figures>,
+    disk: Option<Disk>,
+    partial: bool,
+}
+
+#[derive(Deserialize)]
+struct Price {
+    currency: String,
+}
+
+#[derive(Deserialize)]
+struct Disk {
+    #[serde(flatten)]
+    total: Figures,
+    parts: Vec<Figures>,
+}
+
+/// A row of any table.
+#[derive(Deserialize)]
+struct Figures {
+    #[serde(alias = "part")]
+    value: Option<String>,
+    level: Option<String>,
+    name: Option<String>,
+    /// How many it stands for
+    rows: Option<u64>,
+    bytes: u64,
+    monthly_cost: Option<f64>,
+    spans: Option<u64>,
+    spans_in_log: Option<u64>,
+    query_cpu_seconds: Option<f64>,
+    steps: Option<StepBytes>,
+}
+
+#[derive(Deserialize)]
+struct StepBytes {
+    bytes: Vec<u64>,
+}
+
+impl Figures {
+    fn label(&self) -> String {
+        let label = match (self.value.as_deref(), self.rows) {
+            (None, None) => "total".to_owned(),
+            (None, Some(rows)) => format!("({rows} more)"),
+            (Some(""), _) => "(none)".to_owned(),
+            (Some(value), _) => match (self.level.as_deref(), &self.name) {
+                (Some(level @ ("event" | "link")), _) => format!("{value} (of {level}s)"),
+                (_, Some(name)) => format!("{value} {name}"),
+                _ => value.to_owned(),
+            },
+        };
+        // Whoever sends spans chooses these texts: a terminal must not obey them.
+        label.chars().map(|c| if c.is_control() { '�' } else { c }).collect()
+    }
+
+    fn cells(&self, total: &Self) -> Vec<String> {
+        let share = format!("{:.1}%", 100.0 * self.bytes as f64 / total.bytes.max(1) as f64);
+        let mut cells = vec![self.label(), size(self.bytes), share];
+        cells.extend(self.spans.map(|spans| spans.to_string()));
+        cells.extend(self.query_cpu_seconds.map(|seconds| format!("{seconds:.3}s")));
+        cells.extend(self.monthly_cost.map(money));
+        cells
+    }
+}
+
+impl Report {
+    pub(crate) fn render(&self) -> String {
+        let rows: Vec<&Figures> = self.rows.iter().chain(&self.others).collect();
+        let mut tables = vec![self.table(&self.by, &rows, &self.total)];
+        if !self.times.is_empty() {
+            tables.push(self.over_time(&rows));
+        }
+        if let Some(disk) = &self.disk {
+            tables.push(self.table("disk", &disk.parts.iter().collect::<Vec<_>>(), &disk.total));
+        }
+        if let Some(spans @ 1..) = self.total.spans_in_log {
+            tables.push(format!(
+                "Spans that are only in the log and have no bytes here yet: {spans}\n"
+            ));
+        }
+        if self.partial {
+            tables.push("A storage node did not answer: what it holds is missing.\n".to_owned());
+        }
+        tables.join("\n")
+    }
+
+    fn table(&self, name: &str, rows: &[&Figures], total: &Figures) -> String {
+        let mut head = vec![name.to_owned(), "bytes".to_owned(), "share".to_owned()];
+        head.extend(total.spans.map(|_| "spans".to_owned()));
+        head.extend(total.query_cpu_seconds.map(|_| "query_cpu".to_owned()));
+        head.extend(self.price.as_ref().map(|price| format!("{}/month", price.currency)));
+        let rows = rows.iter().copied().chain([total]).map(|row| row.cells(total));
+        text_of(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+    }
+
+    /// A line for each step and row that has bytes.
+    fn over_time(&self, rows: &[&Figures]) -> String {
+        let mut lines = vec![vec!["from".to_owned(), self.by.clone(), "bytes".to_owned()]];
+        for (step, seconds) in self.times.iter().enumerate() {
+            let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
+            let time = format!("{day}T{:02}:00Z", seconds % 86_400 / 3_600);
+            for row in rows {
+                if let Some(bytes @ 1..) = row.steps.as_ref().and_then(|steps| steps.bytes.get(step).copied()) {
+                    lines.push(vec![time.clone(), row.label(), size(bytes)]);
+                }
+            }
+        }
+        text_of(&lines)
+    }
+}
+
+fn text_of(rows: &[Vec<String>]) -> String {
+    let mut out = String::new();
+    render_rows(&mut out, rows, "");
+    out
+}
+
+/// In the units of prices: a GB has 10⁹ bytes.
+fn size(bytes: u64) -> String {
+    let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
+    match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
+        Some((name, unit)) => format!("{:.1}{name}", bytes as f64 / unit),
+        None => format!("{bytes}B"),
+    }
+}
+
+fn money(amount: f64) -> String {
+    match amount > 0.0 && amount < 0.005 {
+        true => "<0.01".to_owned(),
+        false => format!("{amount:.2}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_the_rest_and_the_total_make_a_table() {
+        let answer = r#"{"by":"key","times":[86400],"price":{"currency":"EUR"},"disk":null,"partial":false,
+            "total":{"bytes":4000000000,"monthly_cost":0.4},
+            "rows":[{"value":"a\u001b[2J","level":"event","bytes":3000000000,"monthly_cost":0.3,"steps":{"bytes":[1500]}}],
+            "others":{"rows":2,"bytes":1000000000,"monthly_cost":0.001}}"#;
+        let expected = "\
+key                bytes  share   EUR/month
+a�[2J (of events)  3.0GB  75.0%   0.30
+(2 more)           1.0GB  25.0%   <0.01
+total              4.0GB  100.0%  0.40
+
+from               key                bytes
+1970-01-02T00:00Z  a�[2J (of events)  1.5kB
+";
+        assert_eq!(serde_json::from_str::<Report>(answer).unwrap().render(), expected);
+    }
+}

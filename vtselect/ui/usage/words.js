@@ -1,0 +1,35 @@
+// How usage is said: sizes, money, and the names of rows and of the parts of a disk.
+
+import { count, digits } from '../shared/format.js';
+
+/** `3.20 GB`: in the units of prices, of which a gigabyte has 10⁹ bytes. @param {number} bytes */
+export function size(bytes) {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+  const at = bytes < 999.5 ? 0 : Math.min(Math.floor(Math.log10(bytes / 0.9995) / 3), units.length - 1);
+  return `${at === 0 ? Math.round(bytes) : digits(bytes / 1000 ** at)} ${units[at]}`;
+}
+
+/** What is little is not said to be nothing. @param {number} amount */
+export function money(amount) {
+  if (amount > 0 && amount < 0.005) return '<0.01';
+  return amount >= 1000 ? count(amount) : amount.toFixed(2);
+}
+
+/** Tells a row from the others of its answer. @param {import('./types.js').Row} row */
+export const idOf = (row) => `${row.level ?? ''}\n${row.value}`;
+
+/** @param {import('./types.js').Row} row */
+export const nameOf = (row) => row.name || row.value || 'without a value';
+
+export const DISK_PARTS = /** @type {Record<string, [string, string]>} */ ({
+  spans: ['Spans', 'of all tenants'],
+  index: ['Index', 'finds traces by their ids; it counts for the tenants above'],
+  bin: ['Bin', 'days that are out of sight and not deleted yet'],
+  log: ['Log', 'the newest spans, until they are written as blocks'],
+  replaced: ['Replaced', 'merged blocks until their files are rewritten, and the framing of files'],
+  hints: ['Hints', 'writes kept for storage nodes that are away'],
+  snapshots: ['Snapshots', 'files that only snapshots still have'],
+  reserve: ['Reserve', 'space kept for a full disk'],
+  consensus: ['Consensus', 'what storage nodes agree on'],
+  other: ['Other', 'small records, and files that are being written or deleted'],
+});
