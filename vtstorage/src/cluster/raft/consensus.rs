@@ -7,6 +7,7 @@ use super::log::LogStore;
 use super::machine::StateMachine;
 use super::network::{self, Network};
 use super::recall;
+use super::split_votes::stagger_elections;
 use super::types::Raft;
 use crate::cluster::disk::{self, MetaDisk};
 use crate::cluster::identity::Identity;
@@ -125,9 +126,10 @@ impl Consensus {
             contacts: Arc::default(),
             confirmed: confirmed.clone(),
         };
-        let config = library_config(&config).validate().map_err(io::Error::other)?;
-        let raft = Raft::new(id, Arc::new(config), network, log.clone(), machine.clone()).await;
+        let of_library = library_config(&config).validate().map_err(io::Error::other)?;
+        let raft = Raft::new(id, Arc::new(of_library), network, log.clone(), machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
+        tokio::spawn(stagger_elections(raft.clone(), 2 * config.election_max));
         Ok(Self {
             raft,
             states,

@@ -12,6 +12,7 @@ mod network;
 mod recall;
 mod reply;
 mod restore;
+mod split_votes;
 #[cfg(test)]
 mod tests;
 mod types;

@@ -11,6 +11,7 @@ mod put_back;
 mod scenarios;
 mod seats;
 mod settings;
+mod split_votes;
 
 use common::cluster::{ClusterState, Command, NodeId, Settings};
 
