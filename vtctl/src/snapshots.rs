@@ -11,6 +11,9 @@ use std::time::{Duration, UNIX_EPOCH};
 /// How long a member may take: it syncs its disk.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// How often snapshots are made before it is given up, where the cluster changes each time.
+const ATTEMPTS: usize = 5;
+
 /// What to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum SnapshotOrder {
@@ -129,6 +132,30 @@ pub(crate) async fn carry_out(
         }],
         Err(error) => return Err(error.into()),
     };
+    let tell = async |order: &SnapshotOrder| tell_all(caller, &members, order).await;
+    Ok(match order {
+        SnapshotOrder::Create(name) => Outcome::Done(create(name, tell).await),
+        SnapshotOrder::Delete(name) => Outcome::Done(done(name, tell(order).await)),
+        SnapshotOrder::List => Outcome::Listed(listed(tell(order).await)),
+    })
+}
+
+/// A command that takes effect between the snapshots of two members is no reason for a nightly backup to fail: they are made again.
+async fn create(name: &str, tell: impl AsyncFn(&SnapshotOrder) -> Answers) -> Done {
+    let order = SnapshotOrder::Create(name.to_owned());
+    let mut made = done(name, tell(&order).await);
+    for _ in 1..ATTEMPTS {
+        // A member refuses a name that it has. So if none has refused, what is deleted here was made a moment ago.
+        if made.failed() > 0 || made.is_of_one_version() {
+            break;
+        }
+        tell(&SnapshotOrder::Delete(name.to_owned())).await;
+        made = done(name, tell(&order).await);
+    }
+    made
+}
+
+async fn tell_all(caller: &Caller, members: &[Member], order: &SnapshotOrder) -> Answers {
     let path = match order {
         SnapshotOrder::Create(name) => format!("/internal/snapshot/create?name={name}"),
         SnapshotOrder::Delete(name) => format!("/internal/snapshot/delete?name={name}"),
@@ -146,10 +173,7 @@ pub(crate) async fn carry_out(
             *answer = tell(member).await;
         }
     }
-    Ok(match order {
-        SnapshotOrder::List => Outcome::Listed(listed(answers)),
-        SnapshotOrder::Create(name) | SnapshotOrder::Delete(name) => Outcome::Done(done(name, answers)),
-    })
+    answers
 }
 
 type Answers = Vec<(Member, Result<String, AskError>)>;
@@ -232,10 +256,9 @@ impl Outcome {
             (Self::Listed(listed), _) if listed.unknown.is_empty() => None,
             (Self::Listed(listed), _) => Some(format!("{} members gave no list", listed.unknown.len())),
             (Self::Done(done), SnapshotOrder::Create(name)) => done.fault("made").or_else(|| {
-                let versions: BTreeSet<Option<u64>> = done.members.iter().map(|member| member.version).collect();
-                (versions.len() > 1).then(|| {
+                (!done.is_of_one_version()).then(|| {
                     format!(
-                        "the cluster has changed meanwhile, and the snapshots do not fit together: \
+                        "the cluster has changed during each of {ATTEMPTS} attempts, and the snapshots do not fit together: \
                          vtctl snapshot delete {name} --yes, and make another one"
                     )
                 })
@@ -246,11 +269,16 @@ impl Outcome {
 }
 
 impl Done {
+    fn failed(&self) -> usize {
+        self.members.iter().filter(|member| !member.done).count()
+    }
+
+    fn is_of_one_version(&self) -> bool {
+        self.members.windows(2).all(|pair| pair[0].version == pair[1].version)
+    }
+
     fn fault(&self, verb: &str) -> Option<String> {
-        let (all, failed) = (
-            self.members.len(),
-            self.members.iter().filter(|member| !member.done).count(),
-        );
+        let (all, failed) = (self.members.len(), self.failed());
         (failed > 0).then(|| format!("{} was not {verb} on {failed} of {all} members", self.snapshot))
     }
 }
@@ -258,6 +286,7 @@ impl Done {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::{Cell, RefCell};
 
     fn member(id: &str) -> Member {
         Member {
@@ -291,6 +320,31 @@ mod tests {
         assert!(changed.contains("do not fit together"), "{changed}");
         let lacking = fault(vec![(member("a"), made(7)), (member("b"), away("b:1"))]).unwrap();
         assert_eq!(lacking, "monday was not made on 1 of 2 members");
+    }
+
+    /// Makes a snapshot of two members, of which the second answers with `second`, one by one. Says how often it was deleted.
+    fn create_with(second: Vec<Result<String, AskError>>) -> (Done, usize) {
+        let (second, deleted) = (RefCell::new(second.into_iter()), Cell::new(0));
+        let made = futures::executor::block_on(create("monday", async |order| {
+            if matches!(order, SnapshotOrder::Delete(_)) {
+                deleted.set(deleted.get() + 1);
+                return Vec::new();
+            }
+            let second = second.borrow_mut().next().expect("no more attempts than answers");
+            vec![(member("a"), made(7)), (member("b"), second)]
+        }));
+        (made, deleted.get())
+    }
+
+    #[test]
+    fn snapshots_that_do_not_fit_together_are_made_again() {
+        let (done, deleted) = create_with(vec![made(6), made(8), made(7)]);
+        assert!(done.is_of_one_version() && deleted == 2, "{done:?}, {deleted}");
+        let (done, deleted) = create_with((0..ATTEMPTS).map(|_| made(8)).collect());
+        assert!(!done.is_of_one_version() && deleted == ATTEMPTS - 1, "{done:?}");
+        // The member may have refused because it has an earlier snapshot of that name.
+        let (done, deleted) = create_with(vec![away("b:1")]);
+        assert_eq!((done.failed(), deleted), (1, 0));
     }
 
     #[test]
