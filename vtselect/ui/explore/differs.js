@@ -219,7 +219,7 @@ function group(field, found) {
           },
         },
         icon('right'),
-        label(field.name),
+        make('span', {}, label(field.name)),
       )
     : make('span', { class: 'lonely' }, label(field.name));
   return make('tbody', { class: isEffect(field, found.select) ? 'effect' : '' }, row(field, first, found, toggle), rows);
