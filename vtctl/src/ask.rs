@@ -2,6 +2,7 @@
 
 use super::connection::Caller;
 use hyper::Method;
+use hyper::body::Bytes;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ async fn of_first(
     Err(failed)
 }
 
-/// The body of a node's good answer.
+/// The body of a node's good answer, as text.
 pub(crate) async fn of(
     caller: &Caller,
     addr: &str,
@@ -97,6 +98,19 @@ pub(crate) async fn of(
     body: &str,
     patience: Duration,
 ) -> Result<String, AskError> {
+    let body = bytes_of(caller, addr, method, path, body, patience).await?;
+    Ok(String::from_utf8_lossy(&body).into_owned())
+}
+
+/// The body of a node's good answer.
+pub(crate) async fn bytes_of(
+    caller: &Caller,
+    addr: &str,
+    method: Method,
+    path: &str,
+    body: &str,
+    patience: Duration,
+) -> Result<Bytes, AskError> {
     let answered = caller.call(addr, method, path, body, patience).await;
     let answered = answered.map_err(|none| {
         let (addr, error) = (addr.to_owned(), chain(none.error.as_ref()));
@@ -107,9 +121,10 @@ pub(crate) async fn of(
     })?;
     match answered.status {
         // Such as 204 of /ping, which has nothing to say.
-        200..=299 => Ok(answered.text),
+        200..=299 => Ok(answered.body),
         status => {
-            let mut text: String = error_text(&answered.text).chars().take(SHOWN).collect();
+            let said = String::from_utf8_lossy(&answered.body);
+            let mut text: String = error_text(&said).chars().take(SHOWN).collect();
             if let Some(hint) = answered.hint {
                 text = format!("{text}. {hint}");
             }

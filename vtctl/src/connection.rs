@@ -70,7 +70,7 @@ pub(crate) enum ConnectionError {
 /// An answer of a node.
 pub(crate) struct Answered {
     pub(crate) status: u16,
-    pub(crate) text: String,
+    pub(crate) body: Bytes,
     /// What this side knows of the reason for a refusal
     pub(crate) hint: Option<String>,
 }
@@ -382,9 +382,8 @@ async fn read(response: Response<Incoming>) -> Result<(Answered, Option<Wanted>)
             })
         });
     let body = Limited::new(response.into_body(), LONGEST_ANSWER).collect().await?;
-    let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
-    let hint = None;
-    Ok((Answered { status, text, hint }, wanted))
+    let (body, hint) = (body.to_bytes(), None);
+    Ok((Answered { status, body, hint }, wanted))
 }
 
 #[cfg(test)]
