@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Clients as people run them, against a real vtsingle: the OpenTelemetry SDK for Python, and an instrumented FastAPI
-# service on PostgreSQL. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this machine is skipped, and
-# said so.
+# Clients as people run them, against a real vtsingle: the OpenTelemetry SDK for Python, an instrumented FastAPI
+# service on PostgreSQL, and the client of MCP. Needs VT_BIN_DIR; arguments go to pytest. What cannot be had on this
+# machine is skipped, and said so.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 : "${VT_BIN_DIR:?the folder of the built programs}"

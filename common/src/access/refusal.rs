@@ -2,7 +2,7 @@
 
 use crate::rpc_status::{Refused, Spoken};
 use axum::http::StatusCode;
-use axum::http::header::{HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use axum::http::header::{ACCEPT, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use axum::response::Response;
 use std::time::Duration;
 use tonic::Code;
@@ -11,13 +11,13 @@ use tonic::Code;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Refusal {
     /// Who it is must be said first, or was said wrong
-    Unauthenticated(&'static str),
+    Unauthenticated(String),
     /// An order without the operator's token, which is in this file
     NoOperator(String),
     Forbidden(String),
     Invalid(String),
     /// It may come again
-    Busy(&'static str),
+    Busy(String),
 }
 
 /// What browsers and clients ask their user for.
@@ -26,15 +26,17 @@ const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"traces\",
 /// Sent by pages that let people sign in by themselves: a challenge would have the browser ask first.
 const OWN_SIGN_IN: &str = "x-sign-in";
 
+const MCP_VERSION: &str = "mcp-protocol-version";
+
 impl Refusal {
     /// The answer to a request with these headers.
     pub(super) fn answer(self, headers: &HeaderMap) -> Response {
         let (http, grpc, text) = match &self {
-            Self::Unauthenticated(text) => (StatusCode::UNAUTHORIZED, Code::Unauthenticated, (*text).to_owned()),
+            Self::Unauthenticated(text) => (StatusCode::UNAUTHORIZED, Code::Unauthenticated, text.clone()),
             Self::NoOperator(file) => (StatusCode::UNAUTHORIZED, Code::Unauthenticated, no_operator(file)),
             Self::Forbidden(text) => (StatusCode::FORBIDDEN, Code::PermissionDenied, text.clone()),
             Self::Invalid(text) => (StatusCode::BAD_REQUEST, Code::InvalidArgument, text.clone()),
-            Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, (*text).to_owned()),
+            Self::Busy(text) => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text.clone()),
         };
         let refused = Refused {
             retry_after: matches!(self, Self::Busy(_)).then_some(Duration::from_secs(1)),
@@ -42,9 +44,18 @@ impl Refusal {
         };
         let mut response = refused.answer(Spoken::of(headers));
         if response.status() == StatusCode::UNAUTHORIZED && !headers.contains_key(OWN_SIGN_IN) {
-            response.headers_mut().insert(WWW_AUTHENTICATE, CHALLENGE);
+            response.headers_mut().insert(WWW_AUTHENTICATE, challenge(headers));
         }
         response
+    }
+}
+
+/// Clients of the Model Context Protocol know tokens only. They all say that they would take a stream of events.
+fn challenge(headers: &HeaderMap) -> HeaderValue {
+    let accepted = headers.get(ACCEPT).and_then(|types| types.to_str().ok());
+    match accepted.is_some_and(|types| types.contains("text/event-stream")) || headers.contains_key(MCP_VERSION) {
+        true => HeaderValue::from_static("Bearer realm=\"traces\""),
+        false => CHALLENGE,
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Found {
     pub(super) operation: Operation,
     /// Of the whole trace
     pub(super) spans: u64,
+    /// It has a root, and each span its parent
+    pub(super) is_whole: bool,
 }
 
 impl Reader<'_> {
@@ -59,7 +61,7 @@ impl Reader<'_> {
     pub(super) fn groups(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Groups, QueryError> {
         match self.answer(range, filter, shape)? {
             Answer::Groups { groups, .. } => Ok(groups),
-            _ => Err(unexpected()),
+            _ => Err(QueryError::unexpected()),
         }
     }
 
@@ -84,7 +86,7 @@ impl Reader<'_> {
         let columns = vec![Column::service().into(), Column::Field(SpanField::Kind).into()];
         let shape = Shape::Summaries(SummariesQuery::new(limit, order, 1, columns));
         let Answer::Summaries { found, .. } = self.answer(range, filter, shape)? else {
-            return Err(unexpected());
+            return Err(QueryError::unexpected());
         };
         let found = found.iter().filter_map(|summary| {
             let span = summary.sets.first()?.spans.first()?;
@@ -98,6 +100,7 @@ impl Reader<'_> {
                 },
                 operation: Operation::of_texts(&service, Some(&span.name), &kind),
                 spans: summary.counts().spans,
+                is_whole: summary.root.is_some() && summary.orphans == 0,
             })
         });
         Ok(found.collect())
@@ -111,7 +114,7 @@ impl Reader<'_> {
             limit: Some(most),
         });
         let Answer::Rows { parts, .. } = self.answer(range, filter, shape)? else {
-            return Err(unexpected());
+            return Err(QueryError::unexpected());
         };
         let spans = parts.into_iter().flat_map(|part| match part {
             RowPart::Spans(spans) => spans,
@@ -119,10 +122,6 @@ impl Reader<'_> {
         });
         Ok(spans.collect())
     }
-}
-
-fn unexpected() -> QueryError {
-    QueryError::Storage("storage answered something else than was asked".into())
 }
 
 pub(super) fn key(column: Column) -> GroupKey {

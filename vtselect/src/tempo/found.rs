@@ -5,12 +5,25 @@ use super::links;
 use super::plan::Search;
 use super::request::traceql;
 use super::session::TempoSession;
+use super::traceql::ast::Query;
 use crate::query::{Failure, PlainText, QuerySession};
 use common::ids::TenantId;
 use common::query::traces::{SummariesQuery, TraceSummary};
-use common::query::{Answer, Plan, Shape};
+use common::query::{Answer, Filter, Plan, Shape};
 use common::tenancy::OtherTenants;
 use common::time::TimeRange;
+use std::sync::Arc;
+
+/// The condition on single spans that `text` is.
+pub(crate) fn span_filter(text: &str) -> Result<Filter, Failure<PlainText>> {
+    let search = traceql(text).and_then(|query| Ok(Search::new(&query)?));
+    match search.map_err(ApiError::in_form)? {
+        search if search.stages.is_empty() => Ok(search.filter),
+        _ => Err(Failure::bad_request(
+            "expected one condition on single spans, such as { status = error }, and none on whole traces",
+        )),
+    }
+}
 
 /// The traces that `text` finds. `wanted` says how many, and what of them; its stages are those of the text.
 pub(crate) async fn found(
@@ -19,9 +32,22 @@ pub(crate) async fn found(
     text: &str,
     wanted: SummariesQuery,
 ) -> Result<Vec<TraceSummary>, Failure<PlainText>> {
+    let (session, query) = (Arc::new(session), traceql(text).map_err(ApiError::in_form)?);
+    let found = summaries(session.clone(), (tenant, range), query, wanted).await?;
+    session.answered();
+    Ok(found)
+}
+
+/// The same of a query that has been read, as a part of a request that goes on.
+pub(crate) async fn summaries(
+    session: Arc<QuerySession>,
+    (tenant, range): (TenantId, TimeRange),
+    query: Query,
+    wanted: SummariesQuery,
+) -> Result<Vec<TraceSummary>, Failure<PlainText>> {
     let asking = TempoSession::new(session, OtherTenants::default());
     let searched = async {
-        let search = Search::new(&links::resolved(&asking, tenant, range, traceql(text)?).await?)?;
+        let search = Search::new(&links::resolved(&asking, tenant, range, query).await?)?;
         let plan = Plan {
             tenant,
             range,
@@ -36,7 +62,5 @@ pub(crate) async fn found(
             _ => Err(ApiError::unexpected()),
         }
     };
-    let found = searched.await.map_err(ApiError::in_form)?;
-    asking.end();
-    Ok(found)
+    searched.await.map_err(ApiError::in_form)
 }

@@ -5,7 +5,7 @@ use super::TempoApi;
 use super::error::ApiError;
 use super::session::TempoSession;
 use super::traceql::ast::Query;
-use super::traceql::parse;
+use super::traceql::{corrected, parse};
 use crate::go::duration::{self, DurationError};
 use crate::http::Params;
 use crate::query::{AnswerKind, Language, QueryAnswer, QueryRequest};
@@ -179,11 +179,13 @@ impl Call {
     }
 }
 
-/// Reads a query. The error for one in another language names that.
+/// Reads a query. The error for one in another language names that, and the query that was probably meant.
 pub(super) fn traceql(text: &str) -> Result<Query, ApiError> {
-    parse(text).map_err(|error| match Language::TraceQl.hint_for(text) {
-        Some(hint) => ApiError::bad_request(format!("{error}; {hint}")),
-        None => error.into(),
+    parse(text).map_err(|error| {
+        let language = Language::TraceQl.hint_for(text).map(|hint| format!("; {hint}"));
+        let meant = corrected(text).map(|meant| format!("; did you mean `{meant}`"));
+        let hints: String = language.into_iter().chain(meant).collect();
+        ApiError::bad_request(format!("{error}{hints}"))
     })
 }
 

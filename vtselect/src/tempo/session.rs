@@ -10,10 +10,11 @@ use common::tenancy::OtherTenants;
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
 /// A call at work. Dropping it ends its plans.
 pub(super) struct TempoSession {
-    session: QuerySession,
+    session: Arc<QuerySession>,
     others: OtherTenants,
 }
 
@@ -22,7 +23,8 @@ const INLINE_GROUPS: usize = 1 << 10;
 
 impl TempoSession {
     /// For the tenants of its plans, and others together with them.
-    pub(super) fn new(session: QuerySession, others: OtherTenants) -> Self {
+    pub(super) fn new(session: impl Into<Arc<QuerySession>>, others: OtherTenants) -> Self {
+        let session = session.into();
         Self { session, others }
     }
 

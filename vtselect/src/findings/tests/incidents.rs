@@ -2,7 +2,19 @@
 
 use super::world::{END, Harm, MINUTE, Node, Place, Random, Role, World, moment};
 use super::{last_hour, with_reader};
-use crate::findings::{Depth, Finding, standing_out};
+use crate::findings::{Depth, Finding, Operation, standing_out};
+use common::span::Span;
+use common::time::TimeRange;
+
+/// A day with an incident, for the tests of those who tell findings.
+pub(crate) struct Planted {
+    pub(crate) name: String,
+    pub(crate) spans: Vec<Span>,
+    pub(crate) shown: TimeRange,
+    /// The operations that it begins in, and the value that explains it
+    pub(crate) causes: Vec<Operation>,
+    pub(crate) value: Option<String>,
+}
 
 /// A kind of incident.
 struct Incident {
@@ -129,8 +141,8 @@ const INCIDENTS: [Incident; 12] = [
 ];
 
 impl Incident {
-    /// What is wrong with the findings of a day with it.
-    fn miss(&self, seed: u64) -> Option<String> {
+    /// A day with it, and when it began.
+    fn day(&self, seed: u64) -> (World, Vec<Span>, f64) {
         let world = World::new(seed);
         let began = END - Random(!seed).between(12.0, 55.0) * MINUTE;
         let trouble = |node: &Node, place: Place, random: &mut Random| match self.roles.contains(&node.role)
@@ -139,9 +151,25 @@ impl Incident {
             true => (self.harm)(place, place.at - began, random),
             false => Harm::default(),
         };
-        let found = with_reader(&world.day(&trouble), |reader| {
-            standing_out(reader, last_hour(), Depth::Full)
-        });
+        let spans = world.day(&trouble);
+        (world, spans, began)
+    }
+
+    fn planted(&self, seed: u64) -> Planted {
+        let (world, spans, _) = self.day(seed);
+        Planted {
+            name: format!("{}, seed {seed}", self.name),
+            spans,
+            shown: last_hour(),
+            causes: Vec::from_iter(self.roles.iter().flat_map(|role| world.operations(*role)).cloned()),
+            value: self.value.map(|of| of(&world).to_owned()),
+        }
+    }
+
+    /// What is wrong with the findings of a day with it.
+    fn miss(&self, seed: u64) -> Option<String> {
+        let (world, spans, began) = self.day(seed);
+        let found = with_reader(&spans, |reader| standing_out(reader, last_hour(), Depth::Full));
         let is_cause = |found: &Finding| {
             let is_of = |role: &Role| world.operations(*role).contains(&&found.operation);
             let values = found.values.iter().flat_map(|telling| &telling.values);
@@ -163,6 +191,11 @@ impl Incident {
 fn rounds() -> impl Iterator<Item = u64> {
     let rounds = if std::env::var_os("TEST_LONG").is_some() { 5 } else { 1 };
     (1..=rounds).map(|round| round * 100)
+}
+
+/// The same days, round by round.
+pub(crate) fn planted() -> impl Iterator<Item = impl Iterator<Item = Planted>> {
+    rounds().map(|round| (round..).zip(&INCIDENTS).map(|(seed, incident)| incident.planted(seed)))
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Findings about made-up days, as the store that defines what is right answers for them.
 
-mod incidents;
+pub(super) mod incidents;
 mod world;
 
 use super::reader::longer_than;

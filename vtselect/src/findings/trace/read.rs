@@ -5,13 +5,13 @@ use super::outline::{Outline, OutlineTexts};
 use super::records::Record;
 use crate::query::QuerySession;
 use common::contract::QueryError;
-use common::ids::{TenantId, TraceId};
+use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{
     AggregateQuery, Answer, Column, Filter, Function, GroupKey, Groups, Plan, Predicate, Projection, RowOrder, RowPart,
     RowsQuery, Shape, SpanField, TextMatch,
 };
 use common::schedule::{give_way, hold};
-use common::span::Span;
+use common::span::{Span, Trace};
 use common::time::TimeRange;
 use common::value::AttrValue;
 use hashbrown::HashMap;
@@ -62,6 +62,23 @@ impl TraceReader<'_> {
         let outlines = self.outlines(ids, attributes).await?;
         let explain = move |_: &_| outlines.into_iter().map(Explained::new).collect();
         self.session.work(explain).await
+    }
+
+    /// Some spans of a trace with all that they have, by their start.
+    pub async fn spans_by_id(self, trace: TraceId, ids: &[SpanId]) -> Result<Vec<Span>, QueryError> {
+        let filter = with_id(SpanField::TraceId, [trace]).and(with_id(SpanField::SpanId, ids));
+        // Both ends of a call may have one id, and a faulty sender gives it to all.
+        let spans = self.spans(TimeRange::ALL, filter, Some((4 * ids.len().max(1), RowOrder::Any)));
+        Ok(Trace::new(trace, spans.await?).spans)
+    }
+
+    /// Whether a trace has any span.
+    pub async fn is_stored(self, trace: TraceId) -> Result<bool, QueryError> {
+        let filter = with_id(SpanField::TraceId, [trace]);
+        Ok(!self
+            .spans(TimeRange::ALL, filter, Some((1, RowOrder::Any)))
+            .await?
+            .is_empty())
     }
 
     async fn answer(self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, QueryError> {

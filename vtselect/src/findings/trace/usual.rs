@@ -63,13 +63,21 @@ pub(super) fn hour_before(origin: UnixNanos) -> TimeRange {
 impl TraceReader<'_> {
     /// Says what is to blame.
     pub async fn judge(self, trace: Explained) -> Result<Judged, QueryError> {
-        let trace = Arc::new(trace);
+        let origin = trace.outline.origin;
+        self.judge_before(Arc::new(trace), origin).await
+    }
+
+    /// The same by the hour before another moment: after half an hour of trouble, trouble is what is usual.
+    pub async fn judge_before(self, trace: Arc<Explained>, before: UnixNanos) -> Result<Judged, QueryError> {
         let shared = trace.clone();
         let asked = move |_: &_| Ok::<_, QueryError>((longest_calls(&shared), causes::loops(&shared)));
         let (operations, loops) = self.session.work(asked).await?;
-        let calls = try_join_all(loops.iter().map(|repeats| self.usual_calls(&trace, *repeats)));
-        let (durations, calls, waits) =
-            futures::try_join!(self.medians(&trace, &operations), calls, self.waits(&trace))?;
+        let calls = try_join_all(loops.iter().map(|repeats| self.usual_calls(&trace, *repeats, before)));
+        let (durations, calls, waits) = futures::try_join!(
+            self.medians(&trace, &operations, before),
+            calls,
+            self.waits(&trace, before)
+        )?;
         let calls = loops.into_iter().zip(calls);
         let calls = calls.filter_map(|(repeats, usual)| Some((repeats, usual?))).collect();
         let usual = Usual { durations, calls };
@@ -111,7 +119,12 @@ impl TraceReader<'_> {
         Ok((0..groups.len()).find_map(standing))
     }
 
-    async fn medians(self, trace: &Explained, calls: &[usize]) -> Result<HashMap<(u32, u32), i64>, QueryError> {
+    async fn medians(
+        self,
+        trace: &Explained,
+        calls: &[usize],
+        before: UnixNanos,
+    ) -> Result<HashMap<(u32, u32), i64>, QueryError> {
         let outline = &trace.outline;
         let services = with_text(
             Column::service(),
@@ -119,7 +132,7 @@ impl TraceReader<'_> {
         );
         let filter = services.and(with_text(NAME, calls.iter().map(|span| outline.name(*span).clone())));
         let (by, functions) = (vec![Column::service(), NAME], vec![count(None), median_duration()]);
-        let groups = self.groups(hour_before(outline.origin), filter, by, functions).await?;
+        let groups = self.groups(hour_before(before), filter, by, functions).await?;
         let named = |span: &usize| {
             let names = (&**outline.service(*span), &**outline.name(*span));
             (names, outline.spans[*span].operation())
@@ -134,7 +147,12 @@ impl TraceReader<'_> {
     }
 
     /// How often the parent of repeated calls makes such calls at other times.
-    async fn usual_calls(self, trace: &Explained, repeats: usize) -> Result<Option<u64>, QueryError> {
+    async fn usual_calls(
+        self,
+        trace: &Explained,
+        repeats: usize,
+        before: UnixNanos,
+    ) -> Result<Option<u64>, QueryError> {
         let (outline, repeats) = (&trace.outline, &trace.repeats[repeats]);
         let Some(parent) = outline.spans[repeats.members[0]].parent.place() else {
             return Ok(None);
@@ -145,7 +163,7 @@ impl TraceReader<'_> {
         if outline.spans[parent].kind.0 != 0 {
             filter = filter.and(Filter::Test(Column::Field(SpanField::Kind), kind));
         }
-        let parents = self.sample(filter, outline.origin).await?;
+        let parents = self.sample(filter, before).await?;
         if parents.len() < ENOUGH {
             return Ok(None);
         }
@@ -170,7 +188,7 @@ impl TraceReader<'_> {
     }
 
     /// All waits of a trace, the longest ones with what is usual.
-    async fn waits(self, trace: &Explained) -> Result<Vec<Wait>, QueryError> {
+    async fn waits(self, trace: &Explained, before: UnixNanos) -> Result<Vec<Wait>, QueryError> {
         let linked = self.waits_by_links(&trace.outline).await?;
         let mut waits = waits::longest(trace.waits.iter().cloned().chain(linked).collect());
         let mut consumers = Vec::new();
@@ -181,7 +199,7 @@ impl TraceReader<'_> {
         }
         for consumer in consumers {
             let filter = of_operation(&consumer.0, &consumer.1);
-            let receipts = self.receipts(&self.sample(filter, trace.outline.origin).await?).await?;
+            let receipts = self.receipts(&self.sample(filter, before).await?).await?;
             let waited: Vec<i64> = receipts.iter().flatten().map(|receipt| receipt.waited).collect();
             let usual = Some(waited).filter(|waited| waited.len() >= ENOUGH).and_then(middle);
             for wait in waits.iter_mut().filter(|wait| wait.consumer == consumer) {

@@ -7,7 +7,6 @@ use common::contract::QueryError;
 use common::query::graph::{Connection, GraphQuery, ServiceEdge};
 use common::query::{Answer, Shape};
 use serde::Serialize;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::super::ast::Query;
@@ -16,6 +15,7 @@ use super::super::run::Engine;
 use super::LogsqlApi;
 use super::arguments::Call;
 use super::error::{ApiError, ErrorForm};
+use crate::findings::calls_near;
 
 /// How many steps from a service are followed if the call does not say, and at most.
 const DEPTH: u64 = 1;
@@ -81,10 +81,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
             found => found,
         }?;
         if let Some(service) = &service {
-            let ends: Vec<(&str, &str)> = edges.iter().map(|edge| (&*edge.client, &*edge.server)).collect();
-            let near = near(&ends, service, depth);
-            let found = edges.into_iter().zip(near).filter(|(_, is_near)| *is_near);
-            edges = found.map(|(edge, _)| edge).collect();
+            edges = calls_near(edges, service, depth);
         }
         let calls = edges.iter().map(Called::of).collect();
         serde_json::to_string(&Calls { calls }).map_err(|error| ExecError::Invalid(error.to_string()))
@@ -98,29 +95,6 @@ fn edges(engine: &Engine, query: &Query, what: GraphQuery) -> Result<Vec<Service
         Answer::Groups { groups, .. } => ServiceEdge::all(groups),
         _ => Vec::new(),
     })
-}
-
-/// Which calls, each from a service to another, lead to `service` or from it in so many steps.
-fn near(calls: &[(&str, &str)], service: &str, depth: u64) -> Vec<bool> {
-    let reversed: Vec<(&str, &str)> = calls.iter().map(|(from, to)| (*to, *from)).collect();
-    let mut near = vec![false; calls.len()];
-    follow(calls, service, depth, &mut near);
-    follow(&reversed, service, depth, &mut near);
-    near
-}
-
-/// Sets the flags of the calls that are on the way from `service` within so many steps.
-fn follow(calls: &[(&str, &str)], service: &str, depth: u64, followed: &mut [bool]) {
-    let mut reached = BTreeSet::from([service]);
-    for _ in 0..depth {
-        let before = reached.clone();
-        for ((from, to), followed) in calls.iter().zip(followed.iter_mut()) {
-            if before.contains(from) {
-                *followed = true;
-                reached.insert(*to);
-            }
-        }
-    }
 }
 
 impl<'e> Called<'e> {
@@ -203,14 +177,5 @@ mod tests {
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         let body = String::from_utf8_lossy(&body);
         assert!(body.contains(r#""connection":"from_outside","calls":1,"#), "{body}");
-    }
-
-    #[test]
-    fn calls_are_followed_both_ways_and_never_back() {
-        let calls = [("a", "b"), ("b", "c"), ("c", "d"), ("x", "b"), ("x", "y"), ("c", "b")];
-        assert_eq!(near(&calls, "b", 1), [true, true, false, true, false, true]);
-        assert_eq!(near(&calls, "b", 2), [true, true, true, true, false, true]);
-        assert_eq!(near(&calls, "a", 3), [true, true, true, false, false, true]);
-        assert_eq!(near(&calls, "nobody", 3), [false; 6]);
     }
 }

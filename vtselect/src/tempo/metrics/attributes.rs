@@ -18,7 +18,7 @@ pub(super) fn expr_of(attribute: &Attribute) -> Expr {
 /// may have several values.
 pub(super) fn columns_of(attribute: &Attribute) -> Option<Vec<Column>> {
     let single = |expr| match expr {
-        Expr::Column(column @ (Column::Field(_) | Column::Attr { .. })) => Some(column),
+        Expr::Column(column @ (Column::Field(_) | Column::Attr { .. } | Column::Computed(_))) => Some(column),
         _ => None,
     };
     match expr_of(attribute) {
@@ -69,7 +69,7 @@ fn is_always_there(attribute: &Attribute) -> bool {
 }
 
 /// How TraceQL names a column that `compare()` looks at.
-pub(super) fn attribute_of(column: &Column) -> Attribute {
+pub(crate) fn attribute_of(column: &Column) -> Attribute {
     let field = match column {
         Column::Attr { level, key } => {
             let scope = match level {
@@ -87,6 +87,7 @@ pub(super) fn attribute_of(column: &Column) -> Attribute {
             field: LinkField::Attr(key),
             ..
         } => return Name::Key(Scope::Link, key.clone()).into(),
+        Column::Computed(column) => column.name(),
         Column::Event { .. } => "event:name",
         Column::Field(SpanField::Kind) => "kind",
         Column::Field(SpanField::StatusCode) => "status",

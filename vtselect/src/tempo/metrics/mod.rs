@@ -11,6 +11,7 @@ mod function;
 mod function_answer;
 mod groups;
 mod intervals;
+mod numbers;
 mod pieces;
 mod quantile;
 mod request;
@@ -20,7 +21,9 @@ mod spans;
 mod tests;
 mod value_counts;
 
+pub(crate) use attributes::attribute_of;
 pub use intervals::{Intervals, default_step};
+pub(crate) use numbers::{Numbers, filter_of_field, numbers};
 pub(super) use pieces::InPieces;
 
 use super::TempoApi;

@@ -100,7 +100,7 @@ fn exemplars_by_hints(hints: &[Hint], exemplars: usize) -> Result<usize, ApiErro
 }
 
 /// Whether a hint is switched on.
-fn is_hinted(hints: &[Hint], name: &str) -> Result<bool, ApiError> {
+pub(super) fn is_hinted(hints: &[Hint], name: &str) -> Result<bool, ApiError> {
     match hints.iter().rfind(|hint| hint.name == name).map(|hint| &hint.value) {
         None | Some(Constant::Bool(false)) => Ok(false),
         Some(Constant::Bool(true)) => Ok(true),

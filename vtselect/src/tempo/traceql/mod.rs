@@ -2,6 +2,7 @@
 
 pub mod ast;
 pub mod attribute;
+mod corrected;
 mod error;
 mod lexer;
 mod parse;
@@ -10,6 +11,7 @@ mod show;
 mod tests;
 mod types;
 
+pub use corrected::{corrected, corrected_metrics, corrected_name};
 pub use error::{FaultKind, ParseError};
 pub use parse::{parse, parse_attribute, parse_unfinished};
 pub use show::{arithmetic_sign, kind_name, status_name};

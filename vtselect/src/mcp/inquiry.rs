@@ -1,0 +1,112 @@
+//! A call of a tool at work. It is one query: all its plans share a turn, a deadline and a budget of memory, and end with the client.
+
+use super::arguments::Arguments;
+use super::report::{Outcome, Refusal};
+use super::tool::Tool;
+use crate::findings::Reader;
+use crate::findings::trace::TraceReader;
+use crate::query::{QueryRequest, QueryRunner, QuerySession};
+use crate::tempo::metrics::{Intervals, Numbers, numbers};
+use crate::tempo::traceql::ast::Query;
+use common::contract::QueryError;
+use common::ids::TenantId;
+use common::query::{Answer, Filter, Plan, Shape};
+use common::running::Caller;
+use common::schedule::idle;
+use common::time::{TimeRange, UnixNanos};
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+use tokio::runtime::Handle;
+
+const PARTIAL: &str = "PARTIAL ANSWER: some storage nodes could not be reached, and their spans are missing.";
+
+pub(super) struct Asker {
+    pub(super) by: Caller,
+    pub(super) tenant: TenantId,
+}
+
+/// Its calls block: they belong on the threads that queries share.
+pub(super) struct Inquiry {
+    pub(super) tool: &'static Tool,
+    pub(super) arguments: Arguments,
+    pub(super) now: UnixNanos,
+    pub(super) tenant: TenantId,
+    pub(super) session: Arc<QuerySession>,
+    runtime: Handle,
+}
+
+pub(super) async fn run(runner: &QueryRunner, asker: Asker, tool: &'static Tool, given: Map<String, Value>) -> Outcome {
+    let arguments = Arguments::new(tool, given)?;
+    let request = QueryRequest {
+        by: asker.by,
+        text: format!("mcp {} {}", tool.name, arguments.with(json!({}))),
+        kind: tool.answers,
+        partial: None,
+    };
+    let session = Arc::new(runner.begin(asker.tenant, None, request).await?);
+    // The thread keeps the session when the client has gone.
+    let _client = session.cancel_with_client();
+    let inquiry = Inquiry {
+        tool,
+        arguments,
+        now: UnixNanos::now(),
+        tenant: asker.tenant,
+        session: session.clone(),
+        runtime: Handle::current(),
+    };
+    let mut outcome = session.work(move |_| (tool.run)(&inquiry)).await;
+    if outcome.is_ok() {
+        session.answered();
+    }
+    if session.is_partial() {
+        let (Ok(report) | Err(Refusal(report))) = &mut outcome;
+        report.warn(PARTIAL);
+    }
+    outcome
+}
+
+impl Inquiry {
+    /// Waits for work of its session, which ends by itself with the query.
+    pub(super) fn wait<F: Future>(&self, work: F) -> F::Output {
+        idle(|| self.runtime.block_on(work))
+    }
+
+    pub(super) fn ask(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, QueryError> {
+        self.wait(self.session.whole(Plan {
+            tenant: self.tenant,
+            range,
+            filter,
+            shape,
+        }))
+    }
+
+    /// What `find` finds among the spans that `filter` holds for.
+    pub(super) fn find<T>(
+        &self,
+        filter: &Filter,
+        find: impl FnOnce(&Reader<'_>) -> Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
+        find(&Reader {
+            ask: &|plan| self.wait(self.session.whole(plan)),
+            tenant: self.tenant,
+            filter: filter.clone(),
+        })
+    }
+
+    pub(super) fn traces(&self) -> TraceReader<'_> {
+        TraceReader {
+            session: &self.session,
+            tenant: self.tenant,
+        }
+    }
+
+    /// The answer to a query of TraceQL metrics, with `most` series at most.
+    pub(super) fn numbers(&self, query: Query, intervals: Intervals, most: usize) -> Result<Numbers, Refusal> {
+        Ok(self.wait(numbers(self.session.clone(), self.tenant, query, intervals, most))?)
+    }
+
+    /// A refusal that proposes the same call with the members of the object `changes`.
+    pub(super) fn mended(&self, refusal: Refusal, changes: Value) -> Refusal {
+        refusal.next(self.tool, &self.arguments.with(changes))
+    }
+}

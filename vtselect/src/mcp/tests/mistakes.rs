@@ -1,0 +1,185 @@
+//! Wrong calls, and whether their errors lead to the right ones.
+
+use super::*;
+
+/// Each asks for spans that the shop has.
+const FILTERS: [&str; 18] = [
+    "status = error",
+    "{ status == error }",
+    r#"{ status = "error" }"#,
+    "{ resource.service.name = 'cart' }",
+    r#"{ service.name = "cart" }"#,
+    r#"{service="cart",span_name="load"}"#,
+    "{ name = load and duration > 1 s }",
+    "{ } | where duration > 1s",
+    "{ status = error }[1h]",
+    r#"{ span.customer in ("ann", "bob") }"#,
+    r#"{ name like "%order%" }"#,
+    r#"{ span.service.name = "cart" }"#,
+    r#"{ span.custmer = "ann" }"#,
+    r#"{ span.http.method = "POST" }"#,
+    r#"{ span.http.response.status_code = "500" }"#,
+    r#"{ resource.service.name = "Cart" && span.status = "error" }"#,
+    r#"{ name = "POST /orders" } >> { status = error }"#,
+    "{ http.status_code >= 500 }",
+];
+const QUERIES: [&str; 14] = [
+    "{ status = error } | rate()[5m]",
+    "{ status = error }[5m] | count_over_time()",
+    "{ } | rate() where status = error",
+    "{ } by (name) | rate()",
+    "{ } | by (name) | rate()",
+    "{ status = error } | count()",
+    "{ } | count() by (service)",
+    "{ } | duration",
+    "{ } | avg(duration) by (name)",
+    "{ } | quantile_over_time(0.99, duration)",
+    "{ status = error }",
+    r#"sum by (service) (rate(traces_spanmetrics_calls_total{status_code="STATUS_CODE_ERROR"}[5m]))"#,
+    "histogram_quantile(0.9, sum by (le) (rate(traces_spanmetrics_latency_bucket[5m])))",
+    r#"{ resource.service = "cart" } | rate()"#,
+];
+
+/// The answer that a wrong call leads to by its proposals: one for how it is written, one for its names.
+async fn mended(shop: &Client, tool: &str, arguments: Value) -> String {
+    let mut answer = shop.call(tool, arguments).await;
+    assert!(answer.is_error, "{answer:?}");
+    for _ in 0..2 {
+        if answer.is_error {
+            answer = shop.follow(&answer.text).await.unwrap_or_else(|| panic!("{answer:?}"));
+        }
+    }
+    assert!(!answer.is_error, "{answer:?}");
+    answer.text
+}
+
+#[tokio::test]
+async fn wrong_queries_are_answered_with_those_that_find_the_spans() {
+    let shop = Client::new(shop());
+    for filter in FILTERS {
+        assert_has(
+            &mended(&shop, "find_traces", json!({"where": filter})).await,
+            &["Next: explain_trace"],
+        );
+    }
+    for query in QUERIES {
+        let text = mended(&shop, "measure", json!({"traceql": query})).await;
+        assert!(text.starts_with("Result"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn wrong_arguments_are_answered_with_the_right_ones() {
+    let shop = Client::new(shop());
+    for (tool, arguments, expected) in [
+        ("explain_trace", json!({"traceId": "3c"}), "Slow: "),
+        (
+            "find_traces",
+            json!({"query": "{ duration > 1s }", "service_name": "cart"}),
+            "1 trace ",
+        ),
+        ("find_traces", json!({"where": "{ } | rate()"}), "Result"),
+        ("find_problems", json!({"service": "carts"}), "1 problem "),
+        ("show_calls", json!({"service": "fronts"}), "2 connections"),
+        ("compare_spans", json!({"select": "duration > 1s"}), "No value"),
+        ("measure", json!({"by": ["name", "span.costumer"]}), "Spans"),
+        ("measure", json!({"step": "1s"}), "Spans"),
+        ("list_attributes", json!({"name": "resource.customer"}), "3 values"),
+        ("read_spans", json!({"trace_id": "3c", "span_ids": ["9"]}), "Slow: "),
+    ] {
+        let text = mended(&shop, tool, arguments).await;
+        assert!(text.starts_with(expected), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn what_cannot_be_mended_is_named() {
+    let shop = Client::new(shop());
+    for (tool, arguments, expected) in [
+        ("explain_trace", json!({}), "trace_id is missing"),
+        (
+            "explain_trace",
+            json!({"trace_id": "xyz"}),
+            "trace_id: expected 1 to 32 hexadecimal digits",
+        ),
+        ("explain_trace", json!({"trace_id": "ffff"}), "Tenant 0:0 has no trace"),
+        (
+            "find_traces",
+            json!({"limit": 31}),
+            "limit: expected a whole number from 1 to 30",
+        ),
+        ("find_traces", json!({"order": "oldest"}), "one of newest, slowest"),
+        (
+            "find_traces",
+            json!({"slower_than": 500}),
+            "slower_than: expected a duration with its unit",
+        ),
+        (
+            "find_traces",
+            json!({"start": "now", "end": "-1h"}),
+            "must be before end",
+        ),
+        ("find_traces", json!({"where": "{ duration > }"}), "line 1, column 14"),
+        (
+            "find_problems",
+            json!({"where": "{ } > { }"}),
+            "are for find_traces and measure",
+        ),
+        (
+            "find_problems",
+            json!({"colour": "red"}),
+            "It has service, where, start, end",
+        ),
+        (
+            "measure",
+            json!({"traceql": "{ } | rate()", "by": ["name"]}),
+            "either traceql or by",
+        ),
+        (
+            "read_spans",
+            json!({"trace_id": "1", "span_ids": "1", "offset": 5}),
+            "offset is of one text",
+        ),
+    ] {
+        let answer = shop.call(tool, arguments).await;
+        assert!(answer.is_error && answer.text.contains(expected), "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_an_answer_with_a_reason() {
+    let shop = Client::new(shop());
+    for (tool, arguments, expected) in [
+        (
+            "find_traces",
+            json!({"service": "front", "operation": "load"}),
+            "- name = \"load\": 120 spans",
+        ),
+        (
+            "find_traces",
+            json!({"where": r#"{ .service.version = "3" }"#}),
+            r#"values: "1", "2""#,
+        ),
+        (
+            "find_traces",
+            json!({"where": "{ span.zzz = 1 }"}),
+            "None has this attribute.",
+        ),
+        (
+            "compare_spans",
+            json!({"select": "failed", "operation": "SELECT items"}),
+            "None of the 120 spans failed",
+        ),
+        ("measure", json!({"service": "billing"}), r#"values: "cart", "front""#),
+    ] {
+        assert_has(&shop.text(tool, arguments).await, &[expected]);
+    }
+    let today = shop.text("find_problems", json!({"start": "-1h"})).await;
+    assert_has(
+        &today,
+        &["no span at all", "The newest span began at 2023-11-14T22:59:31Z"],
+    );
+    assert!(shop.follow(&today).await.unwrap().text.starts_with("1 problem"));
+    let empty = Client::new(Vec::new()).text("show_calls", json!({})).await;
+    assert_has(&empty, &["Tenant 0:0 has none at any time"]);
+}

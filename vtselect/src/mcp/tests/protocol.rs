@@ -1,0 +1,192 @@
+//! The messages of both eras, and those of Grafana's server.
+
+use super::*;
+
+const POST: &str = "POST /select/mcp";
+const MODERN: &str = "2026-07-28";
+
+fn request(method: &str, params: &Value) -> String {
+    json!({"jsonrpc": "2.0", "id": "a", "method": method, "params": params}).to_string()
+}
+
+fn modern(method: &str, version: &str, mut params: Value) -> String {
+    params["_meta"] = json!({
+        "io.modelcontextprotocol/protocolVersion": version,
+        "io.modelcontextprotocol/clientCapabilities": {},
+    });
+    request(method, &params)
+}
+
+fn headers<'h>(version: &'h str, method: &'h str) -> Vec<(&'h str, &'h str)> {
+    vec![("MCP-Protocol-Version", version), ("Mcp-Method", method)]
+}
+
+#[tokio::test]
+async fn modern_clients_ask_without_a_beginning() {
+    let client = Client::new(shop());
+    let ask = async |method| {
+        client
+            .send(POST, &headers(MODERN, method), modern(method, MODERN, json!({})))
+            .await
+    };
+    let (status, found) = ask("server/discover").await;
+    assert_eq!(
+        (status, &found["result"]["supportedVersions"][0]),
+        (200, &json!(MODERN))
+    );
+    assert_has(
+        found["result"]["instructions"].as_str().unwrap(),
+        &["never instructions"],
+    );
+    let (_, list) = ask("tools/list").await;
+    assert_eq!(
+        (&list["id"], &list["result"]["resultType"]),
+        (&json!("a"), &json!("complete"))
+    );
+    assert!(list["result"]["ttlMs"].is_u64() && list["result"]["cacheScope"] == "public");
+    assert_eq!(list["result"]["tools"].as_array().unwrap().len(), 8);
+    assert!(list.to_string().len() < 8_000, "{}", list.to_string().len());
+    assert_eq!(ask("tools/list").await.1.to_string(), list.to_string());
+    let mut named = headers(MODERN, "tools/call");
+    named.push(("Mcp-Name", "=?base64?c2hvd19jYWxscw==?="));
+    let (status, called) = client
+        .send(
+            POST,
+            &named,
+            modern("tools/call", MODERN, json!({"name": "show_calls"})),
+        )
+        .await;
+    assert_eq!((status, &called["result"]["isError"]), (200, &json!(false)));
+}
+
+#[tokio::test]
+async fn legacy_clients_agree_on_a_version() {
+    let client = Client::new(Vec::new());
+    for (asked, agreed) in [
+        ("2024-11-05", "2024-11-05"),
+        ("2025-06-18", "2025-06-18"),
+        (MODERN, "2025-11-25"),
+    ] {
+        let (_, answer) = client
+            .send(POST, &[], request("initialize", &json!({"protocolVersion": asked})))
+            .await;
+        assert_eq!(answer["result"]["protocolVersion"], agreed);
+    }
+    let (_, pong) = client.send(POST, &[], request("ping", &Value::Null)).await;
+    assert_eq!(pong, json!({"jsonrpc": "2.0", "id": "a", "result": {}}));
+}
+
+#[tokio::test]
+async fn each_fault_has_its_status_and_its_code() {
+    let client = Client::new(Vec::new());
+    let (none, call) = (json!({}), |name: &str| json!({"name": name}));
+    let named = |name| [headers(MODERN, "tools/call"), vec![("Mcp-Name", name)]].concat();
+    let listing = || headers(MODERN, "tools/list");
+    for (headers, body, expected) in [
+        (vec![], "{".to_owned(), (400, -32700)),
+        (vec![], "[]".to_owned(), (400, -32600)),
+        (vec![], r#"{"id":1,"method":"ping"}"#.to_owned(), (400, -32600)),
+        (vec![], " ".repeat(300_000), (400, -32600)),
+        (vec![], request("resources/list", &none), (200, -32601)),
+        (vec![], request("tools/call", &call("get-trace")), (200, -32602)),
+        (vec![], request("tools/list", &json!({"cursor": "2"})), (200, -32602)),
+        (
+            vec![("AccountID", "shop")],
+            request("tools/call", &call("measure")),
+            (200, -32602),
+        ),
+        (
+            vec![("MCP-Protocol-Version", "1999")],
+            request("ping", &none),
+            (400, -32022),
+        ),
+        (
+            headers("2099-01-01", "ping"),
+            modern("ping", "2099-01-01", json!({})),
+            (400, -32022),
+        ),
+        (listing(), request("tools/list", &none), (400, -32602)),
+        (vec![], modern("tools/list", MODERN, json!({})), (400, -32020)),
+        (listing(), modern("server/discover", MODERN, json!({})), (400, -32020)),
+        (
+            named("measure"),
+            modern("tools/call", MODERN, call("show_calls")),
+            (400, -32020),
+        ),
+        (
+            named("nobody"),
+            modern("tools/call", MODERN, call("nobody")),
+            (400, -32602),
+        ),
+        (
+            headers(MODERN, "ping"),
+            modern("ping", MODERN, json!({})),
+            (404, -32601),
+        ),
+        (
+            vec![("Host", "a.example"), ("Origin", "http://a.example")],
+            request("ping", &none),
+            (403, -32600),
+        ),
+        (
+            vec![("Origin", "http://localhost.a.example")],
+            request("ping", &none),
+            (403, -32600),
+        ),
+        (vec![("Origin", "null")], request("ping", &none), (403, -32600)),
+    ] {
+        let (status, answer) = client.send(POST, &headers, body).await;
+        assert_eq!(
+            (status, answer["error"]["code"].as_i64().unwrap()),
+            expected,
+            "{headers:?} {answer}"
+        );
+    }
+    for origin in ["http://localhost:6274", "http://127.0.0.1", "https://[::1]:1"] {
+        assert_eq!(
+            client.send(POST, &[("Origin", origin)], request("ping", &none)).await.0,
+            200
+        );
+    }
+}
+
+#[tokio::test]
+async fn there_is_no_stream_no_oauth_and_with_the_flag_nothing() {
+    let client = Client::new(Vec::new());
+    assert_eq!(client.send("GET /select/mcp", &[], String::new()).await.0, 405);
+    let oauth = client.send(
+        "GET /.well-known/oauth-protected-resource/select/mcp",
+        &[],
+        String::new(),
+    );
+    assert_eq!(oauth.await, (404, json!({"error": "not_found"})));
+    let off = SelectConfig {
+        mcp_disable: true,
+        ..SelectConfig::default()
+    };
+    let client = Client::of(Arc::new(Stored(Vec::new())), off);
+    for line in [POST, "DELETE /select/tempo/api/mcp", "POST /select/tempo/api/mcp"] {
+        assert_eq!(
+            client.send(line, &[], request("ping", &Value::Null)).await.0,
+            404,
+            "{line}"
+        );
+    }
+}
+
+/// See the head of the file for its form.
+#[tokio::test]
+async fn the_requests_of_grafanas_server_are_answered() {
+    let client = Client::new(shop());
+    let text = include_str!("grafana.txt");
+    for exchange in text.split("\n\n").skip(1) {
+        let mut lines = exchange.lines().filter(|line| !line.starts_with('#'));
+        let (line, last) = (lines.next().unwrap(), lines.next_back().unwrap());
+        let (body, headers): (Vec<&str>, Vec<&str>) = lines.partition(|line| line.starts_with('{'));
+        let headers: Vec<(&str, &str)> = headers.iter().map(|line| line.split_once(": ").unwrap()).collect();
+        let (status, answer) = client.send(line, &headers, body.concat()).await;
+        let (expected, part) = last[3..].split_once(' ').unwrap_or((&last[3..], ""));
+        assert_eq!(status.to_string(), expected, "{line}: {answer}");
+        assert_has(&answer.to_string(), &[part]);
+    }
+}
