@@ -3,6 +3,7 @@
 mod about;
 mod call;
 mod compare;
+mod conversation;
 mod counters;
 mod edges;
 mod error;
@@ -20,6 +21,8 @@ mod stores;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
+mod tests_of_conversations;
+#[cfg(test)]
 mod tests_of_traces;
 mod unusual;
 
@@ -32,6 +35,7 @@ use axum::Router;
 use axum::routing::{get, post};
 use common::access::Access;
 use common::cluster::{ClusterView as _, StoreFigures};
+use common::ids::TenantId;
 use common::process::Service;
 use common::reload::Reloaded;
 use common::rpc::RemoteView;
@@ -59,7 +63,8 @@ pub struct Program {
 pub enum Storage {
     /// In this process
     Here {
-        retention: Box<dyn Fn() -> Duration + Send + Sync>,
+        /// Of a tenant, or the general one
+        retention: Box<dyn Fn(Option<TenantId>) -> Duration + Send + Sync>,
         figures: Box<dyn Fn() -> StoreFigures + Send + Sync>,
     },
     /// On the nodes of a cluster
@@ -77,11 +82,16 @@ impl Program {
         }
     }
 
-    /// How long spans are kept; `None` before that is known.
-    fn retention(&self) -> Option<Duration> {
+    /// How long spans are kept, of a tenant or in general; `None` before that is known.
+    fn retention(&self, tenant: Option<TenantId>) -> Option<Duration> {
         match &self.storage {
-            Storage::Here { retention, .. } => Some(retention()),
-            Storage::Cluster(view) => Some(Duration::from_secs(view.state()?.settings.retention_seconds)),
+            Storage::Here { retention, .. } => Some(retention(tenant)),
+            Storage::Cluster(view) => {
+                let state = view.state()?;
+                let own = tenant.and_then(|tenant| state.tenants.retention_of(tenant));
+                let own = own.map(|days| u64::from(days) * 86_400);
+                Some(Duration::from_secs(own.unwrap_or(state.settings.retention_seconds)))
+            }
         }
     }
 }
@@ -100,8 +110,10 @@ impl UiApi {
     /// To be called within a runtime.
     ///
     /// # Errors
-    /// When the file of links cannot be read, or something in it is wrong.
+    /// When the file of links cannot be read, or something in it is wrong; the same for the secret of a provider's client.
     pub(crate) fn new(runner: Arc<QueryRunner>, config: &SelectConfig, program: Program) -> io::Result<Self> {
+        let has_peers = matches!(program.storage, Storage::Cluster(_));
+        program.access.check_sign_ins(has_peers).map_err(io::Error::other)?;
         Ok(Self {
             runner,
             config: config.clone(),
@@ -116,9 +128,13 @@ impl UiApi {
         let calls = Router::new()
             .route("/about", get(about::about))
             .route("/compare", get(compare::compare))
+            .route("/conversation", get(conversation::conversation))
             .route("/explain", post(outline::explain))
+            .route("/message", get(conversation::message))
             .route("/outline", get(outline::outline))
-            .route("/session", post(session::begin).delete(session::end))
+            .route("/session", get(session::ways).post(session::begin).delete(session::end))
+            .route("/session/{provider}", get(session::to_provider))
+            .route("/session/{provider}/done", get(session::from_provider))
             .route("/spans", get(spans::spans))
             .route("/status", get(status::status))
             .route("/unusual", get(unusual::unusual))
