@@ -4,6 +4,7 @@ import { forget } from '../frame/recent.js';
 import { ApiError } from '../shared/api.js';
 import { fill, make } from '../shared/dom.js';
 import { button, sentence } from '../shared/notice.js';
+import { style } from '../shared/style.js';
 import { call } from './calls.js';
 import { progress, question } from './told.js';
 import { fields, labelled, wishOf } from './wish.js';
@@ -15,9 +16,7 @@ import { fields, labelled, wishOf } from './wish.js';
 
 const POLL_MS = 500;
 
-const styled = new Promise((done) => {
-  document.head.append(make('link', { rel: 'stylesheet', href: 'erase/style.css', onload: done, onerror: done }));
-});
+const styled = style('erase/style.css');
 
 /** @param {Subject} subject */
 export async function showDialog(subject) {

@@ -14,7 +14,7 @@ import { showWide } from './wide.js';
 
 /** @typedef {import('./types.js').Attribute} Attribute */
 /** @typedef {import('./types.js').Trace} Trace */
-/** @typedef {{ trace: Trace, column: (key: string) => void, ask: boolean }} Where `ask`: whether there is a server that may know more */
+/** @typedef {{ trace: Trace, column: (key: string) => void, ask: boolean, isRequest: boolean }} Where `ask`: whether there is a server that may know more */
 
 const HOUR = 3_600_000_000_000n;
 const LONG = 48;
@@ -85,7 +85,9 @@ function actionsOf(key, value, type, level, where) {
   // The keys of a map are fields of their own, and a value without text has no filter.
   if (!where.ask || type === 'map' || type === 'empty' || value === '') return [copyIt];
   const filter = is(field, value);
-  const explore = (/** @type {string} */ q) => link('', { q, ...around(where.trace) });
+  // Explore counts requests, unless it is told otherwise: the attributes of other spans would find nothing there.
+  const ofRequests = where.isRequest || level === 'resource_attr:';
+  const explore = (/** @type {string} */ q, of = ofRequests ? '' : 'spans') => link('', { q, of, ...around(where.trace) });
   const who = button(
     'Who else?',
     async () => {
@@ -97,7 +99,7 @@ function actionsOf(key, value, type, level, where) {
         who.replaceWith(
           make(
             'a',
-            { class: 'act', href: explore(filter) },
+            { class: 'act', href: explore(filter, 'spans') },
             `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')} in the hour before`,
           ),
         );

@@ -59,7 +59,7 @@ export function details(view, how) {
     if (key === shown) return;
     [shown, stands] = [key, WAITING];
     clearTimeout(wanted);
-    wanted = window.setTimeout(() => void read(trace, span, key), REST);
+    wanted = window.setTimeout(() => (isShut() ? (shown = '') : void read(trace, span, key)), REST);
   };
   /** @param {Trace} trace @param {number} span @param {string} key What `shown` is until another span is selected */
   const read = async (trace, span, key) => {
@@ -83,12 +83,16 @@ export function details(view, how) {
     else stands = [found === null ? 'too few calls to say' : 'could not be read'];
     draw();
   };
-  /** @param {boolean} closed */
-  const shut = (closed) => element.classList.toggle('shut', closed);
+  const isShut = () => element.classList.contains('shut');
+  /** A span may be large: it is read once it can be seen. @param {boolean} closed */
+  const shut = (closed) => {
+    element.classList.toggle('shut', closed);
+    if (!closed && shown === '') draw();
+  };
 
   view.watch(['selected', 'model', 'causes'], draw);
   how.signal.addEventListener('abort', () => clearTimeout(wanted));
-  return { element, shut, isShut: () => element.classList.contains('shut') || getComputedStyle(element).display === 'none' };
+  return { element, shut };
 }
 
 /** @param {View} view @param {number} span @param {string[] | null} stands What is usual, and a title and text for its place among the calls */
@@ -218,7 +222,8 @@ function spanParts(view, trace, span, full, how) {
         .map(({ name, href }) => make('a', { class: 'act', href, target: '_blank', rel: 'noreferrer' }, name)),
     ),
   );
-  const where = { trace, column: how.column, ask: !how.source.fromFile };
+  const isRequest = ['server', 'consumer'].includes(KINDS[trace.kind[span] ?? 0] ?? '');
+  const where = { trace, column: how.column, ask: !how.source.fromFile, isRequest };
   const lists = [
     attributeList('Span', full.attributes, 'span_attr:', where),
     eventList(full, where),

@@ -24,6 +24,20 @@ export function findText(trace, typed) {
   return Int32Array.from(found);
 }
 
+/**
+ * Spans with a message, an argument or a result that contains all words.
+ * @param {Trace} trace @param {import('../conversation/types.js').Entry[]} entries @param {string} typed
+ */
+export function findSaid(trace, entries, typed) {
+  const words = typed.toLowerCase().split(/\s+/).filter(Boolean);
+  const has = entries.filter((entry) => {
+    const texts = 'said' in entry ? [entry.said] : entry.kind === 'tool' ? [entry.arguments, entry.result, entry.told] : [];
+    const text = texts.map((one) => one?.text.toLowerCase() ?? '').join(' ');
+    return words.length > 0 && words.every((word) => text.includes(word));
+  });
+  return findIds(trace, new Set(has.map((entry) => entry.span)));
+}
+
 /** Which of the words each text contains. @param {string[]} texts @param {string[]} words */
 function bits(texts, words) {
   return Int32Array.from(texts, (text) => {

@@ -7,7 +7,7 @@ import { fields } from '../filter/suggest.js';
 import { corrected, fieldMeant } from '../filter/meant.js';
 import { write } from '../filter/parse.js';
 import { compared, conditionOf, queryOf } from '../filter/typed.js';
-import { findIds, findText, isFilter } from './find.js';
+import { findIds, findSaid, findText, isFilter } from './find.js';
 
 /** @typedef {import('./view.js').View} View */
 
@@ -53,7 +53,11 @@ export function finder(view, how) {
     asked?.abort();
     clearTimeout(waiting);
     problem = '';
-    const found = findText(view.model.trace, typed);
+    const { model, transcript } = view;
+    const shown = findText(model.trace, typed);
+    const found = transcript?.turns.length
+      ? Int32Array.from(new Set([...shown, ...findSaid(model.trace, transcript.entries, typed)]))
+      : shown;
     const isFailed = /^(errors?|failed|failures?)$/i.test(typed);
     if (found.length > 0 || !(isFailed || isFilter(typed) || compared(typed))) view.found(typed, found);
     else if (how.fromFile) {
@@ -98,9 +102,8 @@ export function finder(view, how) {
 
   how.signal.addEventListener('abort', () => asked?.abort());
   // New spans may match, too.
-  view.watch(['model'], () => {
-    if (input.value.trim()) look(0);
-  });
+  view.watch(['model'], () => input.value.trim() && look(0));
+  view.watch(['transcript'], () => input.value.trim() && view.transcript?.turns.length && look(0));
   view.watch(['matches', 'selected'], () => {
     const at = view.matches.indexOf(view.selected);
     const total = view.matches.length;

@@ -17,6 +17,26 @@ export function laidOut(text) {
   }
 }
 
+/** The same for JSON whose end is cut off. @param {string} text */
+export function laidOutBeginning(text) {
+  if (!/^\s*(\{\s*"|\[\s*["{[])/.test(text)) return text;
+  // A text that is cut gets its end, without half an escape before it.
+  const isInText = text.replace(/\\./g, '').split('"').length % 2 === 0;
+  const whole = isInText ? `${text.replace(/\\(?:u[\da-f]{0,3})?$|(\\.)/gi, '$1')}"` : text;
+  try {
+    return lines(whole.match(TOKEN) ?? []).slice(0, isInText ? -1 : undefined);
+  } catch {
+    return text;
+  }
+}
+
+/** JSON on one line, without escapes. @param {{ text: string, whole?: unknown }} excerpt `whole` where it is cut */
+export const inOneLine = ({ text, whole }) =>
+  (whole ? laidOutBeginning(text) : laidOut(text))
+    .replace(/\s+/g, ' ')
+    .replace(/([{[]) | ([}\]])/g, '$1$2')
+    .trim();
+
 /** @param {string[]} tokens */
 function lines(tokens) {
   let [out, depth, inLine] = ['', 0, false];
@@ -32,8 +52,8 @@ function lines(tokens) {
       inLine = false;
     } else if (token === ',') out += inLine ? ', ' : `,${next()}`;
     else if (token === ':') out += ': ';
-    // Line breaks and letters of other languages are shown as what they are.
-    else if (token.startsWith('"')) out += `"${JSON.parse(token).replaceAll('\n', `${next()}  `)}"`;
+    // Line breaks and letters of other languages are shown as what they are, also in JSON that a text holds.
+    else if (token.startsWith('"')) out += `"${laidOut(JSON.parse(token)).replaceAll('\n', `${next()}  `)}"`;
     else out += token;
   });
   return out;

@@ -17,6 +17,7 @@ import { head } from './head.js';
 import { Linked } from './linked.js';
 import { linksOf } from './links.js';
 import { Model } from './model.js';
+import { modelSums, transcriptReader } from './models.js';
 import { Overview } from './overview.js';
 import { fileSource, serverSource } from './source.js';
 import { fromAddress, toAddress } from './state.js';
@@ -115,11 +116,14 @@ function show(body, trace, partial, source, signal) {
   };
   const side = details(view, { source, linked, column, signal });
   const timeline = new Timeline(view, signal);
-  const views = tabs();
+  const views = tabs(view);
+  const again = source.fromFile ? () => {} : transcriptReader(view, signal);
+  const showDetails = () => side.shut(false);
   const main = make('div', { class: 'trace-view' });
   fill(
     body,
     head(view, { ...how, linked }),
+    modelSums(view, source),
     completeness(view, { ...how, partial, read: () => read() }),
     causes(view, source, signal),
     new Overview(view, signal).element,
@@ -139,15 +143,26 @@ function show(body, trace, partial, source, signal) {
   /** @type {Record<ReturnType<typeof viewName>, () => Promise<HTMLElement>>} */
   const makers = {
     timeline: async () => timeline.element,
+    conversation: async () => (await import('./conversation.js')).conversation(view, { ...how, again, showDetails }),
     flame: async () => new (await import('./flame.js')).Flame(view, signal).element,
     operations: async () => (await import('./operations.js')).operations(view, signal),
     events: async () => (await import('./events.js')).events(view, { source, signal }),
   };
   /** @type {Partial<Record<string, Promise<HTMLElement>>>} */
   const made = {};
+  // On a phone details would cover the tree. Beside a conversation they wait until a span is chosen.
+  const narrow = matchMedia('(max-width: 760px)');
+  const placeDetails = () => side.shut(narrow.matches || (viewName() === 'conversation' && view.selected === view.model.root));
+  narrow.addEventListener('change', placeDetails, { signal });
+  placeDetails();
+  view.watch(['selected'], () => viewName() === 'conversation' && !narrow.matches && view.selected !== view.model.root && showDetails());
+  let current = viewName();
   const switchTo = async () => {
     const name = viewName();
     views.mark();
+    if (name !== current && [name, current].includes('conversation')) placeDetails();
+    current = name;
+    body.classList.toggle('with-conversation', name === 'conversation');
     const wanted = await (made[name] ??= makers[name]().catch((error) => notLoaded('This view', error)));
     if (viewName() === name && main.firstChild !== wanted) fill(main, wanted);
   };
@@ -158,15 +173,11 @@ function show(body, trace, partial, source, signal) {
     if (!state.isWriting()) fromAddress(view, find);
   }, signal);
 
-  // On a phone they would cover the tree.
-  const narrow = matchMedia('(max-width: 760px)');
-  if (narrow.matches) side.shut(true);
-  narrow.addEventListener('change', () => side.shut(narrow.matches), { signal });
-  main.addEventListener('click', () => side.shut(false));
+  main.addEventListener('click', () => viewName() !== 'conversation' && showDetails());
   bindTraceKeys(view, {
     find: find.focus,
     page: () => timeline.page,
-    showDetails: () => side.shut(false),
+    showDetails,
     back: () => {
       if (find.text()) find.set('');
       else if (view.only) view.show('');

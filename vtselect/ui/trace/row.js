@@ -108,11 +108,12 @@ export class Row {
     const hidden =
       below > 0 ? (failedBelow > 0 ? `${count(failedBelow)} failed of ${counted(below, 'span')} below` : counted(below, 'more span')) : '';
     const wait = group ? undefined : view.waits.get(span);
+    const remark = view.remarks.get(this.row);
     const parts = group
       ? failedBelow > 0
-        ? [hidden, groupText(group)]
-        : [groupText(group), hidden]
-      : [hidden || attributeOf(trace, span)];
+        ? [hidden, remark, groupText(group)]
+        : [remark, groupText(group), hidden]
+      : [hidden || (remark ?? attributeOf(trace, span)), hidden && remark];
     if (wait) parts.splice(because('waited') && !failed ? 0 : 1, 0, waitText(wait));
     const text = parts.filter(Boolean).join(', ');
     const bad = failed || failedBelow > 0;

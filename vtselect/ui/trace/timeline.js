@@ -74,7 +74,7 @@ export class Timeline {
     sized.observe(this.element);
     signal.addEventListener('abort', () => sized.disconnect());
     view.watch(['model'], () => this.#stay());
-    view.watch(['model', 'rows', 'zoom', 'matches', 'causes'], () => this.#soon());
+    view.watch(['model', 'rows', 'zoom', 'matches', 'causes', 'transcript'], () => this.#soon());
     view.watch(['selected'], () => {
       for (const row of this.#shown.values()) row.select(view);
       this.#soon(true);

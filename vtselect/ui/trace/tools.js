@@ -1,4 +1,4 @@
-// The line above the tree: what is shown at all, and the four views.
+// The line above the tree: what is shown at all, and the views.
 
 import { change, get } from '../shared/address.js';
 import { fill, icon, make } from '../shared/dom.js';
@@ -8,6 +8,7 @@ import { fill, icon, make } from '../shared/dom.js';
 
 const VIEWS = /** @type {const} */ ([
   ['timeline', 'Timeline'],
+  ['conversation', 'Conversation'],
   ['flame', 'Flame'],
   ['operations', 'Operations'],
   ['events', 'Events'],
@@ -70,8 +71,8 @@ export function shownAttribute(view, source, choose) {
   return element;
 }
 
-/** Links to the views. `mark` follows the address. */
-export function tabs() {
+/** Links to the views. `mark` follows the address. @param {View} view */
+export function tabs(view) {
   const links = VIEWS.map(([name, title]) => make('a', { 'data-view': name }, title));
   const element = make('nav', { class: 'tabs', 'aria-label': 'Views of the trace' }, links);
   const mark = () => {
@@ -83,6 +84,7 @@ export function tabs() {
       tab.href = to.pathname + to.search;
       if (name === viewName()) tab.setAttribute('aria-current', 'page');
       else tab.removeAttribute('aria-current');
+      tab.hidden = name === 'conversation' && name !== viewName() && !view.transcript?.turns.length;
     }
   };
   // Its other parameters may be newer than the link.
@@ -92,6 +94,6 @@ export function tabs() {
     event.preventDefault();
     change({ view: tab === 'timeline' ? null : tab });
   });
-  mark();
+  view.watch(['transcript'], mark);
   return { element, mark };
 }

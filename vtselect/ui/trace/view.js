@@ -9,7 +9,7 @@ import { childrenOf } from './tree.js';
 /** @typedef {import('./rows.js').Rows} Rows */
 /** @typedef {import('./types.js').Cause} Cause */
 /** @typedef {import('./types.js').Judgement} Judgement */
-/** @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes'} Aspect What may change */
+/** @typedef {'model' | 'rows' | 'selected' | 'matches' | 'zoom' | 'causes' | 'transcript'} Aspect What may change */
 /** @typedef {'' | 'matches' | 'failed' | 'critical'} Only */
 
 export class View {
@@ -47,6 +47,12 @@ export class View {
     this.causes = [];
     /** By span. @type {Map<number, import('./types.js').Wait>} */
     this.waits = new Map();
+    /** What models and tools said and did, once it is read. @type {import('../conversation/types.js').Transcript | null} */
+    this.transcript = null;
+    /** @type {Error | null} */
+    this.transcriptError = null;
+    /** By row: what it shows of that, in place of an attribute. @type {Map<number, string>} */
+    this.remarks = new Map();
     this.judge(this.#said);
   }
 
