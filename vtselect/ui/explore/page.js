@@ -19,6 +19,7 @@ import { erasing } from './erasing.js';
 import { facts, factsLine, selectLine } from './facts.js';
 import { Noticed } from './noticed.js';
 import { KINDS, question } from './question.js';
+import { runsFinder } from './runs.js';
 import { wordWithField } from './words.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
@@ -56,6 +57,7 @@ export function open(root, { signal }) {
   );
   drawTop(top, signal);
   const showTab = tabShower(view, signal);
+  const findRuns = runsFinder(signal);
   /** @type {Record<string, string>} What each part shows now: it asks anew only where that changes */
   const shown = {};
   /** @param {string} part @param {unknown[]} what @param {() => void} show */
@@ -81,6 +83,7 @@ export function open(root, { signal }) {
             fill(body, factsLine(asked, found));
             // Empty charts would only stand in front of the reason.
             charts.element.hidden = select.hidden = found.total === 0;
+            findRuns(asked, found.total);
           },
         )),
     );
@@ -225,7 +228,7 @@ function drawTop(top, signal) {
           () => {
             close();
             renew();
-            change({ of: kind === 'requests' ? null : kind });
+            change({ of: kind });
           },
           { on: question().of === kind },
         ),

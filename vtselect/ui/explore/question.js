@@ -20,11 +20,12 @@ import { join } from '../filter/parse.js';
  * @property {string} only LogsQL that the list of traces is narrowed by besides
  */
 /** @typedef {{ kind: 'failed' } | { kind: 'slowest' } | { kind: 'area', from: bigint, to: bigint, least: number, most: number }} Selection Durations in nanoseconds */
-/** @typedef {'requests' | 'roots' | 'spans'} Kind */
+/** @typedef {'requests' | 'runs' | 'roots' | 'spans'} Kind */
 
 /** What can be counted: its name, and its filter. */
 export const KINDS = /** @type {const} */ ({
   requests: { name: 'Requests', filter: 'kind:in(2,5)', one: 'request' },
+  runs: { name: 'Requests and runs', filter: '(kind:in(2,5) or !parent_span_id:*)', one: 'request' },
   roots: { name: 'Roots', filter: '!parent_span_id:*', one: 'root' },
   spans: { name: 'All spans', filter: '', one: 'span' },
 });

@@ -112,7 +112,7 @@ function smaller(again) {
       const now = range();
       change({ range: null, from: iso(now.from + (now.to - now.from) / 2n), to: iso(now.to) });
     }),
-    get('of') && get('of') !== 'requests' && button('Only requests', () => change({ of: null })),
+    get('of') && get('of') !== 'requests' && button('Only requests', () => change({ of: 'requests' })),
     button('Try again', again),
   );
 }
