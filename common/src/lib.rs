@@ -3,6 +3,7 @@
 //! and telemetry. It knows no role, no storage engine, no consensus library and no query language.
 
 pub mod access;
+pub mod audit;
 pub mod calendar;
 pub mod cluster;
 pub mod config;

@@ -156,6 +156,30 @@ groups:
         annotations:
           summary: "{{ $value }} settings of {{ $labels.job }} would delete spans or copies, and wait until you accept them"
           runbook: docs/runbooks.md#vtsettingswait
+      - alert: VtTenantNearQuota
+        # One whose oldest days make room is always near it.
+        expr: >-
+          max by (job, namespace, tenant) (vt_tenant_quota_used_ratio) > 0.9
+          unless max by (job, namespace, tenant) (vt_tenant_quota_dropping + vt_tenant_quota_refusing) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "tenant {{ $labels.tenant }} has nearly used up its quota of stored bytes"
+          runbook: docs/runbooks.md#vttenantnearquota
+      - alert: VtTenantOverQuota
+        expr: max by (job, namespace, tenant) (vt_tenant_quota_refusing) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "tenant {{ $labels.tenant }} has used up its quota of stored bytes: its spans are refused and lost"
+          runbook: docs/runbooks.md#vttenantoverquota
+      - alert: VtTenantDaysNotDeleted
+        expr: vt_tenant_expiry_failing > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot delete spans that their tenant no longer keeps"
+          runbook: docs/runbooks.md#vttenantdaysnotdeleted
       - alert: VtWritesToDiskFail
         expr: increase(vt_flush_failures_total[10m]) + increase(vt_wal_sync_failures_total[10m]) + increase(vt_merge_failures_total[10m]) > 0
         labels: {severity: critical}
@@ -220,6 +244,12 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.path }} of {{ $labels.job }} fail"
           runbook: docs/runbooks.md#vtrequesterrors
+      - alert: VtAuditLinesLost
+        expr: increase(vt_audit_lost_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log"
+          runbook: docs/runbooks.md#vtauditlineslost
       - alert: VtSlowQueries
         expr: sum by (job, namespace) (increase(vt_slow_queries_total[10m])) > 10
         labels: {severity: warning}

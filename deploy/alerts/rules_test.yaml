@@ -148,6 +148,42 @@ tests:
               summary: 1 settings of vt would delete spans or copies, and wait until you accept them
               runbook: docs/runbooks.md#vtsettingswait
 
+  - name: a tenant that grows into its quota, and one whose oldest days make room
+    interval: 1m
+    input_series:
+      - {series: 'vt_tenant_quota_used_ratio{job="vt",instance="s1",tenant="1:0"}', values: '0.95x30 1.01x50'}
+      - {series: 'vt_tenant_quota_refusing{job="vt",instance="s1",tenant="1:0"}', values: '0x30 1x50'}
+      - {series: 'vt_tenant_quota_dropping{job="vt",instance="s1",tenant="1:0"}', values: '0x80'}
+      - {series: 'vt_tenant_quota_used_ratio{job="vt",instance="s1",tenant="2:0"}', values: '0.98x80'}
+      - {series: 'vt_tenant_quota_refusing{job="vt",instance="s1",tenant="2:0"}', values: '0x80'}
+      - {series: 'vt_tenant_quota_dropping{job="vt",instance="s1",tenant="2:0"}', values: '1x80'}
+      - {series: 'vt_tenant_expiry_failing{job="vt",instance="s1"}', values: '1x80'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: VtTenantOverQuota}
+      - {eval_time: 20m, alertname: VtTenantDaysNotDeleted}
+      - {eval_time: 40m, alertname: VtTenantNearQuota}
+      - eval_time: 20m
+        alertname: VtTenantNearQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, tenant: "1:0"}
+            exp_annotations:
+              summary: "tenant 1:0 has nearly used up its quota of stored bytes"
+              runbook: docs/runbooks.md#vttenantnearquota
+      - eval_time: 40m
+        alertname: VtTenantOverQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, tenant: "1:0"}
+            exp_annotations:
+              summary: "tenant 1:0 has used up its quota of stored bytes: its spans are refused and lost"
+              runbook: docs/runbooks.md#vttenantoverquota
+      - eval_time: 70m
+        alertname: VtTenantDaysNotDeleted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s1}
+            exp_annotations:
+              summary: "s1 cannot delete spans that their tenant no longer keeps"
+              runbook: docs/runbooks.md#vttenantdaysnotdeleted
+
   - name: a disk that hangs, and one that is slow
     interval: 1m
     input_series:
@@ -250,6 +286,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s1}
             exp_annotations: {summary: 'the disk of s1 is full: the node takes no spans', runbook: docs/runbooks.md#vtreadonly}
+
+  - name: an audit log that loses lines
+    interval: 1m
+    input_series:
+      - {series: 'vt_audit_lost_total{job="vt",instance="q1"}', values: '0x5 1x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VtAuditLinesLost
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: q1}
+            exp_annotations: {summary: q1 cannot write its audit log, runbook: docs/runbooks.md#vtauditlineslost}
+      - {eval_time: 30m, alertname: VtAuditLinesLost, exp_alerts: []}
 
   - name: rejected spans, errors and slow queries
     interval: 1m

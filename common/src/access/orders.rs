@@ -6,6 +6,7 @@ use super::cluster_secrets::ClusterSecrets;
 use super::needs::Need;
 use super::operator::{OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_SCHEME, OperatorToken, file_in};
 use super::refusal::Refusal;
+use crate::audit::Trail;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -25,6 +26,8 @@ use subtle::ConstantTimeEq as _;
 const LONGEST: usize = 1 << 20;
 /// How many seconds an order may take on its way. The clocks of nodes may differ by so much.
 const FRESH: u64 = 300;
+/// Who has the token, in the audit log.
+const OPERATOR: &str = "operator";
 /// How often the file is looked at.
 const LOOK: Duration = Duration::from_secs(5);
 
@@ -107,11 +110,14 @@ impl Orders {
     /// # Errors
     /// The answer that refuses it.
     pub async fn admit(self: &Arc<Self>, need: Need, path: &str, request: Request) -> Result<Request, Box<Response>> {
+        let trail = Trail::of(request.extensions());
         if self.shows_token(request.headers()) {
+            trail.user(OPERATOR);
             return Ok(request);
         }
         let (request, is_signed) = self.signed(path, request).await?;
         if is_signed {
+            trail.user(OPERATOR);
             return Ok(request);
         }
         // In a cluster without a secret, members come to a token of all once none of them runs the release before. Until then
@@ -120,6 +126,7 @@ impl Orders {
             metrics::counter!("vt_orders_without_token_total").increment(1);
             return Ok(request);
         }
+        trail.refused("an order without the operator's token");
         let orders = self.clone();
         // The file may have been deleted, and whoever is refused looks for it now.
         let kept = tokio::task::spawn_blocking(move || orders.keep_file());

@@ -3,7 +3,8 @@
 use super::{EffectiveFlags, Source};
 
 /// Flags, and others of which one has to be set for them to matter.
-const NEEDS: [(&[&str], &[&str]); 8] = [
+const NEEDS: [(&[&str], &[&str]); 9] = [
+    (&["audit.trustedProxies"], &["audit.log"]),
     (&["tlsCertFile", "tlsKeyFile"], &["tls", "otlpGRPC.tls", "internal.tls"]),
     (&["tlsMinVersion", "tlsCipherSuites"], &["tls", "otlpGRPC.tls"]),
     (

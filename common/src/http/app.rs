@@ -5,12 +5,14 @@ use super::cross_origin::CrossOrigin;
 use super::path::{AskedPath, PathPrefix, Routed, into_folder};
 use super::refusals::Refusals;
 use crate::access::{Gate, Hosts, Needs, refuse_cross_site};
+use crate::audit::{Audit, Trail};
 use crate::rpc_status::{Refused, Spoken};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 use tonic::Code;
 use tower::{Layer as _, Service as _, ServiceExt as _, service_fn};
@@ -21,6 +23,7 @@ pub struct App {
     router: Router,
     prefix: Arc<PathPrefix>,
     gate: Option<Arc<Gate>>,
+    audit: Option<Audit>,
     /// Where they are known, operators' paths are closed to web pages of other sites
     needs: Option<Arc<Needs>>,
     /// The names by which browsers may come, where that matters
@@ -45,6 +48,7 @@ impl App {
             router,
             prefix: Arc::new(prefix),
             gate: None,
+            audit: None,
             needs: None,
             hosts: None,
             cross_origin: Arc::default(),
@@ -60,6 +64,7 @@ impl App {
             router: routes,
             prefix: Arc::default(),
             gate: None,
+            audit: None,
             needs: None,
             hosts: None,
             cross_origin: Arc::default(),
@@ -79,6 +84,11 @@ impl App {
             gate: gate.map(Arc::new),
             ..self
         }
+    }
+
+    /// The same, which tells `audit` of its requests, if there is such a log.
+    pub fn audited(self, audit: Option<Audit>) -> Self {
+        Self { audit, ..self }
     }
 
     /// The same, taking no orders from web pages of other sites where `needs` say that a path is for operators.
@@ -122,27 +132,42 @@ impl App {
         }
         let cross_origin = self.cross_origin.clone();
         match cross_origin.at(request.uri().path()) {
-            None => self.admit(request).await,
+            None => self.watch(request).await,
             Some(rules) => {
-                let inner = service_fn(|request| self.clone().admit(request));
+                let inner = service_fn(|request| self.clone().watch(request));
                 rules.layer(inner).oneshot(request).await
             }
         }
     }
 
-    /// Answers a request whose path has its normal form, if the client may ask.
-    async fn admit(self, mut request: Request) -> Result<Response, Infallible> {
+    /// Answers a request whose path has its normal form, before the eyes of the audit log.
+    async fn watch(self, mut request: Request) -> Result<Response, Infallible> {
+        let peer = Peer::of(request.extensions()).map(|peer| peer.ip());
+        let watched = self
+            .audit
+            .as_ref()
+            .map(|audit| Box::new(audit.watch(&mut request, peer)));
+        let answer = self.admit(request, peer).await?;
+        Ok(match watched {
+            Some(watched) => Box::pin(watched.answered(answer)).await,
+            None => answer,
+        })
+    }
+
+    /// Answers it if the client may ask. `peer` is the other end of its connection.
+    async fn admit(self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
         if let Some(needs) = &self.needs
             && let Err(refused) = refuse_cross_site(needs, &request)
         {
+            Trail::of(request.extensions()).refused("an order from a web page of another site");
             return Ok(refused.into_response());
         }
         if let (Some(needs), Some(hosts)) = (&self.needs, &self.hosts)
             && let Err(refused) = hosts.check(needs, &request)
         {
+            Trail::of(request.extensions()).refused("a browser came by a name that is not in --http.hostNames");
             return Ok(refused.into_response());
         }
-        let peer = Peer::of(request.extensions()).map(|peer| peer.ip());
         if let Some(gate) = &self.gate
             && let Err(refused) = Box::pin(gate.admit(&mut request, peer)).await
         {

@@ -2,6 +2,7 @@
 
 use super::{BodyLimits, ConnectionLimits, PathPrefix};
 use crate::access::AccessConfig;
+use crate::audit::AuditConfig;
 use crate::config::Period;
 use crate::open_files;
 use crate::tls::TlsConfig;
@@ -52,6 +53,8 @@ pub struct HttpConfig {
     pub tls: TlsConfig,
     #[command(flatten)]
     pub access: AccessConfig,
+    #[command(flatten)]
+    pub audit: AuditConfig,
 }
 
 /// When connections end though they are in use.

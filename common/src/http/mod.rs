@@ -7,6 +7,7 @@
 //! nothing of spans.
 
 mod app;
+mod audited;
 mod body;
 mod config;
 mod count;
@@ -30,6 +31,7 @@ mod unread;
 mod windows;
 
 pub use app::App;
+pub(crate) use audited::audit_orders;
 pub use body::BodyError;
 pub use config::{ConnectionAgeConfig, HttpConfig};
 pub use count::count_requests;

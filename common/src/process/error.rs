@@ -1,6 +1,7 @@
 //! Why a program does not begin to serve.
 
 use crate::access::AccessError;
+use crate::audit::AuditError;
 use crate::rpc::SecretError;
 use crate::tenancy::TenancyError;
 use crate::tls::TlsError;
@@ -15,6 +16,8 @@ pub enum SetupError {
     Tls(#[from] TlsError),
     #[error(transparent)]
     Access(#[from] AccessError),
+    #[error(transparent)]
+    Audit(#[from] AuditError),
     #[error(transparent)]
     Tenancy(#[from] TenancyError),
     #[error(transparent)]

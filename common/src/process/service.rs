@@ -3,10 +3,11 @@
 
 use super::{SetupError, Termination, leave_on_signal};
 use crate::access::{Access, ClusterSecrets, Hosts, Needs, Orders};
+use crate::audit::Audit;
 use crate::config::EffectiveFlags;
 use crate::http::{
     App, ConnectionLimits, CrossOrigin, HttpConfig, Lifecycle, OPERATIONAL_REQUIRED_RIGHTS, Operational, PathPrefix,
-    Phase, Servers, guard_orders, health_router, operational_router,
+    Phase, Servers, audit_orders, guard_orders, health_router, operational_router,
 };
 use crate::reload::Reloaded;
 use crate::telemetry::Metrics;
@@ -27,6 +28,7 @@ pub struct Service {
     shutdown_delay: Duration,
     tls: Option<ServerTls>,
     access: Access,
+    audit: Option<Audit>,
     /// Where there are no users
     orders: Option<Arc<Orders>>,
     hosts: Arc<Hosts>,
@@ -42,7 +44,7 @@ impl Service {
     /// of the program's cluster. To be called within a runtime.
     ///
     /// # Errors
-    /// When the system refuses a signal handler, or the file of users is missing or bad.
+    /// When the system refuses a signal handler, the file of users is missing or bad, or the audit log cannot be opened.
     pub fn new(
         config: &HttpConfig,
         tls: Option<ServerTls>,
@@ -57,6 +59,7 @@ impl Service {
             shutdown_delay: config.http_shutdown_delay.as_duration(),
             tls,
             access: config.access.access(secrets)?,
+            audit: config.audit.start()?,
             orders: None,
             hosts: Arc::new(Hosts::known(&config.access.http_host_names)),
             tenants: None,
@@ -157,6 +160,10 @@ impl Service {
         let needs = needs.and(OPERATIONAL_REQUIRED_RIGHTS);
         let gate = self.access.gate(needs.clone(), self.tenants.clone());
         let has_users = self.access.has_users();
+        let routes = match self.audit {
+            Some(_) => audit_orders(routes, needs.clone()),
+            None => routes,
+        };
         let routes = match has_users {
             true => routes,
             false => guard_orders(routes, needs.clone(), self.orders.clone()),
@@ -167,6 +174,7 @@ impl Service {
             .closed_to_other_sites(needs)
             .known_as(hosts)
             .behind(gate)
+            .audited(self.audit.clone())
             .sharing(self.cross_origin.clone())
     }
 
@@ -179,6 +187,9 @@ impl Service {
     pub async fn end(self) {
         self.operational.lifecycle.enter(Phase::Draining);
         self.servers.ended().await;
+        if let Some(audit) = &self.audit {
+            audit.flush().await;
+        }
         self.upkeep.abort();
     }
 }

@@ -1,6 +1,7 @@
 //! The paths by which operators see queries and end them.
 
 use super::{Queries, Shown};
+use crate::audit::Trail;
 use crate::http::count_requests;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -41,7 +42,7 @@ struct Ended {
     ended: u64,
 }
 
-async fn end(State(queries): State<Arc<Queries>>, body: String) -> Response {
+async fn end(State(queries): State<Arc<Queries>>, trail: Trail, body: String) -> Response {
     let id = match serde_json::from_str::<Wanted>(&body) {
         Ok(wanted) => wanted.id,
         Err(error) => {
@@ -49,6 +50,7 @@ async fn end(State(queries): State<Arc<Queries>>, body: String) -> Response {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
     };
+    trail.detail("query", id);
     match queries.end(id) {
         true => Json(Ended { ended: id }).into_response(),
         false => (StatusCode::NOT_FOUND, format!("no query {id} is at work here\n")).into_response(),

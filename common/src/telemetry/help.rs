@@ -18,6 +18,10 @@ pub(super) fn describe() {
         "vt_requests_refused_total",
         "Requests refused because of who sent them: no or wrong credentials, a missing right, a web page of another site"
     );
+    describe_counter!(
+        "vt_provider_errors_total",
+        "Requests to providers of sign-ins that failed: for their keys, their endpoints or a token. The log says why"
+    );
     describe_gauge!("vt_tcp_connections", "Open connections by listener");
     describe_counter!(
         "vt_tcp_connections_refused_total",
@@ -43,8 +47,13 @@ pub(super) fn describe() {
         "vt_file_reload_errors_total",
         "Changes of files that were not taken over because something in them is wrong: see the log"
     );
+    describe_counter!(
+        "vt_audit_lost_total",
+        "Lines of the audit log that could not be written, as when its disk is full"
+    );
     describe_counter!("vt_log_messages_total", "Log lines by level");
     // There from the start: a rate needs a value before the first one that matters, and a panel shows that there are none.
+    counter!("vt_audit_lost_total").increment(0);
     for level in ["ERROR", "WARN"] {
         counter!("vt_log_messages_total", "level" => level).increment(0);
     }

@@ -1,6 +1,6 @@
 //! Who may do what: each endpoint of each program for each kind of user, over HTTP and gRPC, as a table says.
 
-use crate::flag;
+use crate::{flag, sha256};
 use base64::Engine as _;
 use common::access::{AccessConfig, ClusterSecrets};
 use common::tenancy::TenantConfig;
@@ -54,6 +54,8 @@ const SINGLE: &[(&str, &str, Need)] = &[
     ("GET", "/select/ui/compare?a=1&b=2", Select),
     ("POST", "/select/ui/explain", Select),
     ("GET", "/select/ui/spans?trace_id=1&span_id=1", Select),
+    ("GET", "/select/ui/conversation?id=1", Select),
+    ("GET", "/select/ui/message?trace_id=1&span_id=1&hash=1", Select),
     ("GET", "/select/ui/status", Admin),
     ("GET", "/select/logsql/traces?query=*", Select),
     ("GET", "/select/logsql/calls?query=*", Select),
@@ -145,14 +147,6 @@ const TOKENS: [(&str, &str); 4] = [
     ("metrics", "metrics-token"),
     ("admin", "admin-token"),
 ];
-
-fn sha256(text: &str) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-    digest.as_ref().iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02x}").unwrap();
-        hex
-    })
-}
 
 fn basic(name: &str, password: &str) -> String {
     let pair = base64::engine::general_purpose::STANDARD.encode(format!("{name}:{password}"));
@@ -370,7 +364,7 @@ fn a_bad_file_of_users_is_an_error_at_the_start() {
     }
 }
 
-async fn export(server: &Server, authorization: Option<&str>, tenant: Option<&str>) -> Code {
+pub(crate) async fn export(server: &Server, authorization: Option<&str>, tenant: Option<&str>) -> Code {
     let url = format!("http://{}", server.grpc_addr());
     let mut client = TraceServiceClient::connect(url).await.unwrap();
     let spans = sample::trace("0af7651916cd43dd8448eb211c80319c", "shop", 1);
@@ -498,4 +492,23 @@ async fn the_files_in_the_documentation_are_good() {
         tenant_config: Some(place.write("tenants.toml", tenants)),
     };
     assert!(tenancy.tenants().is_ok(), "{:?}", tenancy.tenants().err());
+}
+
+#[tokio::test]
+async fn the_examples_of_providers_are_taken() {
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/providers.md")).unwrap();
+    let blocks = page.split("```toml\n").skip(1);
+    let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
+    assert_eq!(examples.len(), 3);
+    let place = Place::new();
+    let secret = place.write("client-secret", "x");
+    for example in examples {
+        let users = example.replace("/etc/vt/client-secret", secret.to_str().unwrap());
+        let config = AccessConfig {
+            auth_config: Some(place.write("users.toml", &users)),
+            ..AccessConfig::default()
+        };
+        let read = config.access(ClusterSecrets::default());
+        assert!(read.is_ok(), "{:?} in\n{example}", read.err());
+    }
 }

@@ -1,6 +1,7 @@
 //! The programs as senders, readers and operators meet them: flags, ports, protocols, rights, backups, and what is refused.
 
 mod access;
+mod audit;
 mod backup;
 mod bad_connections;
 mod bad_input;
@@ -8,6 +9,8 @@ mod bad_spans;
 mod balanced;
 mod cluster_tls;
 mod erasure;
+mod genai;
+mod isolation;
 mod little_memory;
 mod load_generator;
 mod masking;
@@ -20,6 +23,8 @@ mod orders;
 mod other_protocols;
 mod other_sites;
 mod private_files;
+mod providers;
+mod routes;
 mod separate_clusters;
 mod silences;
 mod tenants;
@@ -27,12 +32,22 @@ mod tls;
 mod too_many_open_files;
 
 use serde_json::Value;
+use std::fmt::Write as _;
 use std::path::Path;
 use tests::process::Server;
 
 /// A flag whose value is a path.
 fn flag(name: &str, path: &Path) -> String {
     format!("--{name}={}", path.display())
+}
+
+/// As files of users have tokens.
+fn sha256(text: &str) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    digest.as_ref().iter().fold(String::new(), |mut hex, byte| {
+        write!(hex, "{byte:02x}").unwrap();
+        hex
+    })
 }
 
 /// How many spans of a trace the server finds.

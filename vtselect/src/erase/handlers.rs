@@ -13,6 +13,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use common::access::{Right, Visitor};
+use common::audit::Trail;
 use common::cluster::{Erasure, ErasureId, ErasureOrder};
 use common::erasure::ErasureList;
 use common::time::UnixNanos;
@@ -32,6 +33,7 @@ const OPENING: Duration = Duration::from_secs(15);
 
 /// `POST /count`: what an order would erase.
 pub(super) async fn count(State(api): Api, request: Request) -> Result<Json<Counted>, ApiError> {
+    Trail::of(request.extensions()).changes_nothing();
     let (asker, wanted, _) = request::read(request, &[]).await?;
     let stores = api.erasers.look().await?;
     let (selection, list) = api.counted(&asker, &wanted).await?;
@@ -40,6 +42,7 @@ pub(super) async fn count(State(api): Api, request: Request) -> Result<Json<Coun
 
 /// `POST /spans`: the spans that an order would erase or change, as they are now.
 pub(super) async fn spans(State(api): Api, request: Request) -> Result<impl IntoResponse, ApiError> {
+    Trail::of(request.extensions()).changes_nothing();
     let visitor = request.extensions().get::<Visitor>();
     if visitor.is_some_and(|visitor| !visitor.may(Right::Select)) {
         return Err(ApiError::new(StatusCode::FORBIDDEN, "the user has no right to select"));
@@ -140,6 +143,7 @@ impl EraseApi {
             spans: selection.spans,
             days: selection.days.clone(),
         };
+        note(&asker.trail, &order);
         stores.order(&order, &list.text).await?;
         let stores = self.erasers.look().await?;
         let given = stores.erasures().iter().find(|erasure| erasure.order.id == order.id);
@@ -149,8 +153,18 @@ impl EraseApi {
     }
 }
 
-/// The audit record, for those who keep logs for longer than the cluster keeps orders.
+/// For the audit log, before the order is given: its client may not wait. That log outlives what is erased, so it gets neither the
+/// reason, which may name a person, nor the filter's hash, by which a guess can be checked.
+fn note(trail: &Trail, order: &ErasureOrder) {
+    trail.detail("target", &order.target);
+    trail.detail("traces", order.traces);
+    trail.detail("spans", order.spans);
+    trail.detail("list_sha256", &order.list_sha256);
+}
+
+/// The record for those who keep logs for longer than the cluster keeps orders.
 fn log(Erasure { number, order, .. }: &Erasure, asker: &Asker, what: &str) {
+    asker.trail.detail("erasure", number);
     tracing::warn!(
         number,
         user = asker.by.user.as_deref(),
@@ -225,6 +239,7 @@ pub(super) async fn withdraw(
         return Err(ApiError::new(StatusCode::CONFLICT, why));
     }
     let (id, deadline) = (erasure.order.id, Instant::now() + OPENING);
+    note(&asker.trail, &erasure.order);
     stores.withdraw(id).await?;
     log(erasure, &asker, "an erasure was withdrawn");
     loop {

@@ -4,6 +4,7 @@ use super::ApiError;
 use crate::http::{Params, read_body};
 use axum::extract::Request;
 use axum::http::request::Parts;
+use common::audit::Trail;
 use common::erasure::{Holder, Target, sha256};
 use common::ids::{TenantId, TraceId};
 use common::query::scalar::parse_rfc3339;
@@ -28,6 +29,7 @@ pub(super) const OF_ORDER: [&str; 2] = ["count", "list"];
 pub(super) struct Asker {
     pub(super) tenant: TenantId,
     pub(super) by: Caller,
+    pub(super) trail: Trail,
 }
 
 /// How spans are found.
@@ -57,6 +59,7 @@ impl Asker {
         Ok(Self {
             tenant: tenant_of(&head.headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
             by: Caller::of(&head.extensions),
+            trail: Trail::of(&head.extensions),
         })
     }
 }

@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use common::access::Need;
+use common::audit::Trail;
 use common::http::count_requests;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -36,8 +37,9 @@ async fn damage(State(engine): State<Arc<Engine>>) -> Response {
 }
 
 /// Returns when what is damaged is deleted.
-async fn accept_damage(State(engine): State<Arc<Engine>>) -> Response {
+async fn accept_damage(State(engine): State<Arc<Engine>>, trail: Trail) -> Response {
     let damaged = engine.damaged();
+    trail.detail("damaged_parts", damaged.len());
     if !damaged.is_empty() {
         tracing::warn!(parts = damaged.len(), "damage is accepted: what it held is given up");
     }

@@ -12,6 +12,7 @@ use axum::extract::rejection::JsonRejection;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use common::audit::Trail;
 use common::cluster::{ClusterState, Command, MemberState, NodeId, Refused, Reports, Transfer, may_drain, plan_moves};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -98,7 +99,11 @@ impl Which {
 }
 
 /// The member that is meant, and the state that has it.
-fn member(status: &Status, asked: Asked<Which>) -> Result<(NodeId, std::sync::Arc<ClusterState>), Box<Response>> {
+fn member(
+    status: &Status,
+    trail: &Trail,
+    asked: Asked<Which>,
+) -> Result<(NodeId, std::sync::Arc<ClusterState>), Box<Response>> {
     let Json(which) = asked.map_err(|why| Box::new(error(StatusCode::BAD_REQUEST, why.body_text())))?;
     let no_cluster = || Box::new(error(StatusCode::SERVICE_UNAVAILABLE, "the node has no cluster yet"));
     let state = status.cluster.state().ok_or_else(no_cluster)?;
@@ -106,19 +111,21 @@ fn member(status: &Status, asked: Asked<Which>) -> Result<(NodeId, std::sync::Ar
         let why = format!("{} is neither the id nor the address of a member", which.node);
         Box::new(error(StatusCode::NOT_FOUND, why))
     };
-    Ok((which.find(&state).ok_or_else(unknown)?, state))
+    let node = which.find(&state).ok_or_else(unknown)?;
+    trail.detail("node", addr(&state, node));
+    Ok((node, state))
 }
 
-async fn join(State(status): State<Status>, which: Asked<Which>) -> Response {
-    match member(&status, which) {
+async fn join(State(status): State<Status>, trail: Trail, which: Asked<Which>) -> Response {
+    match member(&status, &trail, which) {
         Ok((node, _)) => carry_out(&status, Command::Rejoin { node }).await,
         Err(refused) => *refused,
     }
 }
 
-async fn drain(State(status): State<Status>, order: Asked<Order>) -> Response {
-    let (which, dry_run) = Order::split(order);
-    match member(&status, which) {
+async fn drain(State(status): State<Status>, trail: Trail, order: Asked<Order>) -> Response {
+    let (which, dry_run) = Order::split(order, &trail);
+    match member(&status, &trail, which) {
         Ok((node, state)) if dry_run => told_if(&status, may_drain(&state, node), &of_drain(&state, node)).await,
         Ok((node, _)) => carry_out(&status, Command::Drain { node }).await,
         Err(refused) => *refused,
@@ -138,7 +145,10 @@ struct Order {
 
 impl Order {
     /// Which node is meant, and whether the order is to be carried out.
-    fn split(asked: Asked<Self>) -> (Asked<Which>, bool) {
+    fn split(asked: Asked<Self>, trail: &Trail) -> (Asked<Which>, bool) {
+        if asked.as_ref().is_ok_and(|order| order.dry_run) {
+            trail.changes_nothing();
+        }
         match asked {
             Ok(Json(Self { node, dry_run })) => (Ok(Json(Which { node })), dry_run),
             Err(why) => (Err(why), false),
@@ -162,9 +172,9 @@ async fn told_if(status: &Status, possible: Result<(), Refused>, effect: &str) -
 }
 
 /// A node that still holds something is drained, and leaves when that is done.
-async fn remove(State(status): State<Status>, order: Asked<Order>) -> Response {
-    let (which, dry_run) = Order::split(order);
-    let (node, state) = match member(&status, which) {
+async fn remove(State(status): State<Status>, trail: Trail, order: Asked<Order>) -> Response {
+    let (which, dry_run) = Order::split(order, &trail);
+    let (node, state) = match member(&status, &trail, which) {
         Ok(found) => found,
         Err(refused) => return *refused,
     };
@@ -209,14 +219,19 @@ struct Repair {
     dry_run: bool,
 }
 
-async fn repair(State(status): State<Status>, asked: Asked<Repair>) -> Response {
+async fn repair(State(status): State<Status>, trail: Trail, asked: Asked<Repair>) -> Response {
     let repair = match asked {
         Ok(Json(repair)) => repair,
         Err(why) => return error(StatusCode::BAD_REQUEST, why.body_text()),
     };
+    trail.detail("accept_loss", repair.accept_loss.then_some(true));
+    trail.detail("majority", repair.majority.then_some(true));
+    if repair.dry_run {
+        trail.changes_nothing();
+    }
     match (repair.node, repair.accept_loss, repair.majority) {
         (None, false, true) => repair_majority(&status, repair.dry_run).await,
-        (Some(node), false, false) => match member(&status, Ok(Json(Which { node }))) {
+        (Some(node), false, false) => match member(&status, &trail, Ok(Json(Which { node }))) {
             Ok((node, state)) => replace(&status, node, repair.dry_run.then(|| of_replacement(&state, node))).await,
             Err(refused) => *refused,
         },

@@ -12,6 +12,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use common::audit::Trail;
 use common::cluster::{ClusterState, Command, DiskLimit, GivenFlags, NodeId, Refused, Settings, Waiting, apply};
 use common::config::{ByteSize, Period};
 use common::date::Date;
@@ -149,8 +150,11 @@ impl Change {
             self.retention.as_deref().map(of_retention),
             self.today.as_deref().map(|today| of_today(today, now, clock)),
             self.kept_from.as_deref().map(|from| of_kept_from(from, now)),
-            self.bin
-                .map(|BinOrder::Empty| Ok(Command::EmptyBin { before: now.oldest_day })),
+            self.bin.map(|BinOrder::Empty| {
+                Ok(Command::EmptyBin {
+                    before: now.first_day_of_all(),
+                })
+            }),
             self.max_disk_usage_percent
                 .map(|percent| of_limit(DiskLimit::Percent(percent), now)),
             self.max_disk_space_usage_bytes
@@ -243,7 +247,11 @@ pub(super) fn not_kept_from(day: u32, oldest: u32) -> String {
     )
 }
 
-async fn change_settings(State(status): State<Status>, change: Result<Json<Change>, JsonRejection>) -> Response {
+async fn change_settings(
+    State(status): State<Status>,
+    trail: Trail,
+    change: Result<Json<Change>, JsonRejection>,
+) -> Response {
     let change = match change {
         Ok(Json(change)) => change,
         Err(why) => return error(StatusCode::BAD_REQUEST, why.body_text()),
@@ -265,24 +273,26 @@ async fn change_settings(State(status): State<Status>, change: Result<Json<Chang
         return error(StatusCode::BAD_REQUEST, refused);
     }
     let next = next.unwrap_or_else(|| ClusterState::clone(&state));
+    let effect = effect_of(&command, &state, &next, &Stock::of_node(&status.engine, &state));
+    trail.detail("effect", &effect);
     if change.dry_run {
-        let effect = effect_of(&command, &state, &next, &Stock::of_node(&status.engine, &state));
+        trail.changes_nothing();
         return Json(json!({ "settings": settings_json(&next), "effect": effect })).into_response();
     }
     match propose(&status.cluster, command).await {
-        Ok(()) => Json(with_waiting(&status, &next)).into_response(),
+        Ok(_) => Json(with_waiting(&status, &next)).into_response(),
         Err(ProposeError::Refused(why)) => error(StatusCode::BAD_REQUEST, why),
         Err(why) => not_done(why, "`vtctl settings` shows what they are"),
     }
 }
 
-/// Has a command carried out, also in a cluster that was made a moment ago.
-async fn propose(cluster: &ClusterNode, command: Command) -> Result<(), ProposeError> {
+/// Has a command carried out, also in a cluster that was made a moment ago. Gives the version of the state that has it.
+pub(super) async fn propose(cluster: &ClusterNode, command: Command) -> Result<u64, ProposeError> {
     let deadline = Instant::now() + UNDERSTANDING;
     loop {
         match cluster.propose(command.clone()).await {
             Err(ProposeError::Refused(Refused::NotAllKnow(_))) if Instant::now() < deadline => sleep(PAUSE).await,
-            outcome => return outcome.map(|_| ()),
+            outcome => return outcome.map(|done| done.applied.version),
         }
     }
 }
@@ -338,6 +348,7 @@ mod tests {
             bin: before.bin.clone(),
             bin_period,
             is_cluster: true,
+            tenants: before.tenants.clone(),
             spans_of: Box::new(|days| 17 * days.len() as u64),
         };
         let command = change.command(&before, CLOCK)?;

@@ -3,8 +3,9 @@
 
 use super::answers::error;
 use super::bin::{self, BinOrder};
-use super::effect::{Stock, of_retention};
+use super::effect::{Stock, of_retention, sentences};
 use super::settings::{NOT_ASKED, day_of, not_kept_from, retention_seconds};
+use super::tenants::TenantKeeper;
 use super::waiting::{Item, ToldWaiting, keeps_all};
 use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, KEEPS_ALL};
@@ -15,6 +16,7 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use common::audit::Trail;
 use common::cluster::{DiskLimit, Waiting};
 use common::config::ByteSize;
 use common::date::Date;
@@ -48,6 +50,11 @@ impl SingleSettings {
             engine,
             at: addr.map_or_else(String::new, |addr| format!(" --addr {addr}")),
         }
+    }
+
+    /// What the same store keeps of single tenants.
+    pub fn tenants(&self) -> TenantKeeper {
+        TenantKeeper::alone(self.engine.clone(), self.at.clone())
     }
 
     /// The path.
@@ -108,10 +115,9 @@ fn effect_of(engine: &Engine, seconds: u64) -> String {
         true => "Spans are kept for as long as before.".to_owned(),
         false => of_retention(now, seconds),
     };
-    match Stock::of_single(engine).of_first_day(engine.first_day_kept_for(seconds)) {
-        Some(days) => format!("{period} {days}"),
-        None => period,
-    }
+    let stock = Stock::of_single(engine);
+    let days = stock.of_first_day(engine.first_day_kept_for(seconds));
+    sentences([Some(period), days, stock.of_exempt()])
 }
 
 async fn settings(State(single): State<SingleSettings>) -> Response {
@@ -141,7 +147,8 @@ enum Order {
 }
 
 impl Change {
-    fn order(&self, first_day: u32) -> Result<Order, String> {
+    fn order(&self, engine: &Engine) -> Result<Order, String> {
+        let (first_day, before) = (engine.first_day_kept(), engine.first_day_of_all());
         let keep = |retention| retention_seconds(retention).map(|seconds| Order::Keep { seconds });
         let again = |from| match day_of(from)? {
             day if day > first_day => Err(not_kept_from(day, first_day)),
@@ -150,8 +157,7 @@ impl Change {
         let mut asked = [
             self.retention.as_deref().map(keep),
             self.kept_from.as_deref().map(again),
-            self.bin
-                .map(|BinOrder::Empty| Ok(Order::EmptyBin { before: first_day })),
+            self.bin.map(|BinOrder::Empty| Ok(Order::EmptyBin { before })),
             self.max_disk_usage_percent
                 .map(|percent| Ok(Order::Accept(DiskLimit::Percent(percent)))),
             self.max_disk_space_usage_bytes
@@ -177,9 +183,9 @@ impl Order {
             Self::KeepAgainFrom(day) => {
                 let first_day = day.max(engine.first_day_by_age());
                 let unchanged = || "Nothing changes: no such day is in the bin for a limit of the disk.".to_owned();
-                stock
-                    .of_first_day(first_day.min(stock.first_day))
-                    .unwrap_or_else(unchanged)
+                let general = stock.of_first_day(first_day.min(stock.first_day));
+                let effect = sentences([general, stock.of_listed_return(day)]);
+                if effect.is_empty() { unchanged() } else { effect }
             }
             Self::EmptyBin { before } => stock.of_emptying(before),
             Self::Accept(limit) => {
@@ -202,10 +208,14 @@ impl Order {
     }
 }
 
-async fn change(State(single): State<SingleSettings>, change: Result<Json<Change>, JsonRejection>) -> Response {
+async fn change(
+    State(single): State<SingleSettings>,
+    trail: Trail,
+    change: Result<Json<Change>, JsonRejection>,
+) -> Response {
     let engine = &*single.engine;
     let (change, order) = match change {
-        Ok(Json(change)) => match change.order(engine.first_day_kept()) {
+        Ok(Json(change)) => match change.order(engine) {
             Ok(order) => (change, order),
             Err(why) => return error(StatusCode::BAD_REQUEST, why),
         },
@@ -222,8 +232,10 @@ async fn change(State(single): State<SingleSettings>, change: Result<Json<Change
         Err(why) => return error(StatusCode::BAD_REQUEST, why),
     };
     if change.dry_run {
+        trail.changes_nothing();
         return Json(json!({ "settings": settings_json(&single), "effect": effect })).into_response();
     }
+    trail.detail("effect", &effect);
     tracing::warn!("an operator changes the settings. {effect}");
     match order.carry_out(engine).await {
         Ok(()) => Json(settings_json(&single)).into_response(),
@@ -245,7 +257,7 @@ mod tests {
 
     async fn asked(engine: &Arc<Engine>, body: &str) -> (StatusCode, Value) {
         let change = serde_json::from_str(body).unwrap();
-        let answer = super::change(State(single(engine)), Ok(Json(change))).await;
+        let answer = super::change(State(single(engine)), Trail::default(), Ok(Json(change))).await;
         let status = answer.status();
         let bytes = axum::body::to_bytes(answer.into_body(), 1 << 20).await.unwrap();
         (status, serde_json::from_slice(&bytes).unwrap())

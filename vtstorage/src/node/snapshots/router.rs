@@ -7,6 +7,7 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
+use common::audit::Trail;
 use common::http::count_requests;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -29,22 +30,25 @@ pub fn snapshot_router(snapshots: Arc<Snapshots>) -> Router {
         .with_state(snapshots)
 }
 
-async fn create(State(snapshots): State<Arc<Snapshots>>, Query(named): Query<Named>) -> Response {
+async fn create(State(snapshots): State<Arc<Snapshots>>, trail: Trail, Query(named): Query<Named>) -> Response {
     let name = named.name.map(|name| name.parse::<SnapshotName>()).transpose();
     let made = match name {
         Ok(name) => snapshots.create(name).await,
         Err(error) => Err(error.into()),
     };
+    trail.detail("snapshot", made.as_ref().ok().map(|record| &record.name));
     answer(made.map(|record| json!({ "snapshot": record })))
 }
 
-async fn list(State(snapshots): State<Arc<Snapshots>>) -> Response {
+async fn list(State(snapshots): State<Arc<Snapshots>>, trail: Trail) -> Response {
+    trail.changes_nothing();
     let records = snapshots.list().await;
     answer(records.map(|records| json!({ "snapshots": records })))
 }
 
-async fn delete(State(snapshots): State<Arc<Snapshots>>, Query(named): Query<Named>) -> Response {
+async fn delete(State(snapshots): State<Arc<Snapshots>>, trail: Trail, Query(named): Query<Named>) -> Response {
     let name = named.name.unwrap_or_default().parse::<SnapshotName>();
+    trail.detail("snapshot", name.as_ref().ok().map(SnapshotName::as_str));
     let deleted = match name {
         Ok(name) => snapshots.delete(name.clone()).await.map(|()| name),
         Err(error) => Err(error.into()),

@@ -1,0 +1,45 @@
+//! The flags of the audit log.
+
+use super::log::Audit;
+use super::output::Output;
+use super::proxies::Network;
+use std::io;
+use std::path::PathBuf;
+
+/// Where the audit log goes.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct AuditConfig {
+    /// File to which sign-ins, refused requests and orders that change or delete something are appended, as JSON lines with the
+    /// names of the Elastic Common Schema. stdout: the standard output. A file that is renamed or deleted is created again
+    #[arg(long = "audit.log", value_name = "FILE")]
+    pub audit_log: Option<PathBuf>,
+    /// Addresses or networks of proxies before this program, such as 10.0.0.0/8. For their requests the audit log also has the
+    /// client that X-Forwarded-For names
+    #[arg(long = "audit.trustedProxies", value_delimiter = ',', value_name = "NETWORKS")]
+    pub audit_trusted_proxies: Vec<Network>,
+}
+
+/// Why there is no audit log although one is asked for.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot write the audit log {path:?} (--audit.log): {error}")]
+pub struct AuditError {
+    path: PathBuf,
+    error: io::Error,
+}
+
+impl AuditConfig {
+    /// Opens the log, if there is to be one.
+    ///
+    /// # Errors
+    /// When its file cannot be opened.
+    pub fn start(&self) -> Result<Option<Audit>, AuditError> {
+        let Some(path) = &self.audit_log else {
+            return Ok(None);
+        };
+        let started = Output::open(path).and_then(|output| Audit::start(output, self.audit_trusted_proxies.clone()));
+        started.map(Some).map_err(|error| AuditError {
+            path: path.clone(),
+            error,
+        })
+    }
+}
