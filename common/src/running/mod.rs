@@ -221,6 +221,7 @@ mod tests {
         let by = Caller {
             user: Some("ann".into()),
             client: Some(([10, 0, 0, 1], 5_000).into()),
+            ..Caller::default()
         };
         let first = queries.begin(TenantId::new(3, 4), by, text("a"), &context);
         let other = QueryContext::new(Duration::from_secs(60), 1 << 20);

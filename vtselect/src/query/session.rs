@@ -2,9 +2,10 @@
 //! answered, and it is logged if it was slow.
 
 use super::admission::Turn;
+use crate::genai::Prices;
 use common::contract::{AnswerStream, CancelOnDrop, QueryContext, QueryError, SpanSource, collect};
 use common::ids::TenantId;
-use common::query::{Answer, Plan};
+use common::query::{Answer, Plan, ScanStats};
 use common::running::AtWork;
 use common::schedule::WorkPool;
 use futures::TryStreamExt as _;
@@ -19,10 +20,12 @@ pub struct QuerySession {
     pub(super) source: Arc<dyn SpanSource>,
     pub(super) pool: Arc<WorkPool>,
     pub(super) tenant: TenantId,
+    pub(super) hides_scans: bool,
     pub(super) context: QueryContext,
     pub(super) at_work: Arc<AtWork>,
     /// It is logged if it takes longer; never where this is zero
     pub(super) slow: Duration,
+    pub(super) prices: Arc<Prices>,
     pub(super) turn: Option<Turn>,
     pub(super) is_answered: AtomicBool,
 }
@@ -44,10 +47,36 @@ impl Drop for QuerySession {
     }
 }
 
+/// The answer without its numbers on what was scanned, if these are hidden.
+fn shown(mut answer: Answer, hides_scans: bool) -> Answer {
+    match &mut answer {
+        _ if !hides_scans => {}
+        Answer::Traces { stats, .. }
+        | Answer::Calls { stats, .. }
+        | Answer::Rows { stats, .. }
+        | Answer::Groups { stats, .. }
+        | Answer::Columns { stats, .. }
+        | Answer::Summaries { stats, .. } => *stats = ScanStats::default(),
+        Answer::Services(_) | Answer::Operations(_) | Answer::AttributeNames(_) => {}
+    }
+    answer
+}
+
 impl QuerySession {
+    /// Whether answers come without their [`ScanStats`]. Tenants share blocks: that a filter does not rule one out would tell who may
+    /// see only some tenants that another one has the value.
+    pub fn hides_scans(&self) -> bool {
+        self.hides_scans
+    }
+
     /// The limits that all plans of the request share.
     pub fn context(&self) -> &QueryContext {
         &self.context
+    }
+
+    /// The prices of models when the request began. All of its plans compute with them.
+    pub fn prices(&self) -> Arc<Prices> {
+        self.prices.clone()
     }
 
     /// Whether what was answered so far leaves something out that could not be reached.
@@ -56,19 +85,23 @@ impl QuerySession {
     }
 
     /// The parts of the answer to one plan. Dropping them ends this plan only.
-    pub async fn parts(&self, plan: Plan) -> Result<AnswerStream, QueryError> {
+    pub async fn parts(&self, mut plan: Plan) -> Result<AnswerStream, QueryError> {
+        self.prices.apply(&mut plan);
         let parts = self.source.query(plan, self.context.part()).await;
         let parts = parts.inspect_err(|error| self.at_work.log_failure(error))?;
-        let at_work = self.at_work.clone();
+        let (at_work, hides_scans) = (self.at_work.clone(), self.hides_scans);
+        let parts = parts.map_ok(move |part| shown(part, hides_scans));
         Ok(Box::pin(parts.inspect_err(move |error| at_work.log_failure(error))))
     }
 
     /// The whole answer to one plan.
-    pub async fn whole(&self, plan: Plan) -> Result<Answer, QueryError> {
+    pub async fn whole(&self, mut plan: Plan) -> Result<Answer, QueryError> {
+        self.prices.apply(&mut plan);
         let answer = tokio::select! {
             answer = collect(&*self.source, plan, self.context.part()) => answer,
             ended = self.context.ended() => Err(ended),
         };
+        let answer = answer.map(|answer| shown(answer, self.hides_scans));
         answer.inspect_err(|error| self.at_work.log_failure(error))
     }
 

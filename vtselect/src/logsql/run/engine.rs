@@ -15,7 +15,7 @@ use super::super::ast::{Filter, Pipe, Query};
 use super::super::exec::filters::{RowFilter, with_values};
 use super::super::exec::pipes::of_counts;
 use super::super::exec::{Account, ExecContext, ExecError, Flow, Out, Pipeline, Rows, Subqueries, subquery_values};
-use super::super::fields::StreamTexts;
+use super::super::fields::{StreamTexts, add_genai_fields, span_rows};
 use super::super::plan::{Grouping, Layout, Planned, Source, at_time_offset, plan};
 use super::super::value::SECOND;
 use super::{PlanRun, Report};
@@ -71,7 +71,10 @@ impl Engine {
 
     /// What all plans took so far.
     pub fn report(&self) -> Report {
-        self.0.report.lock().clone()
+        Report {
+            hides_scans: self.0.session.hides_scans(),
+            ..self.0.report.lock().clone()
+        }
     }
 
     /// The texts of the tenant's streams.
@@ -258,9 +261,17 @@ impl Input<'_> {
     fn rows(&self, layout: &Layout, push: &mut Out<'_>) -> Result<(), ExecError> {
         let residual = self.planned.residual.as_ref().map(RowFilter::new).transpose()?;
         let mut streams = self.streams();
+        let reads_genai_fields = self.planned.reads_genai_fields();
         self.each_row_part(&mut |part| {
             let mut account = Account::beside_pipes(&self.context.query, "a block of rows");
-            let mut rows = layout.rows(part, &mut streams);
+            let mut rows = match part {
+                RowPart::Spans(spans) if reads_genai_fields => {
+                    let mut rows = span_rows(&spans, &mut streams);
+                    add_genai_fields(&mut rows, &spans, &self.engine.session().prices());
+                    rows
+                }
+                part => layout.rows(part, &mut streams),
+            };
             account.grow(rows.memory_bytes())?;
             if let Some(residual) = &residual {
                 let keep = residual.matches(&rows);

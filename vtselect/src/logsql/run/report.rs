@@ -23,6 +23,8 @@ pub struct PlanRun {
 #[derive(Debug, Clone, Default)]
 pub struct Report {
     pub runs: Vec<PlanRun>,
+    /// What was scanned is not told
+    pub hides_scans: bool,
 }
 
 impl Report {
@@ -35,7 +37,7 @@ impl Report {
             if i > 0 {
                 out.push(',');
             }
-            run.write_json(&mut out);
+            run.write_json(&mut out, self.hides_scans);
         }
         out.push_str("]}");
         out
@@ -43,7 +45,7 @@ impl Report {
 }
 
 impl PlanRun {
-    fn write_json(&self, out: &mut String) {
+    fn write_json(&self, out: &mut String, hides_scans: bool) {
         let Plan {
             range, filter, shape, ..
         } = &self.plan;
@@ -59,6 +61,13 @@ impl PlanRun {
         json::write_string(out, self.residual.as_deref().unwrap_or_default());
         out.push_str(",\"pipes\":");
         out.push_str(&json::array(self.pipes.iter().map(String::as_str)));
+        if !hides_scans {
+            self.write_scans(out);
+        }
+        let _ = write!(out, ",\"duration_us\":{}}}", self.took.as_micros());
+    }
+
+    fn write_scans(&self, out: &mut String) {
         let ScanStats {
             blocks_considered,
             blocks_scanned,
@@ -69,8 +78,7 @@ impl PlanRun {
         let _ = write!(
             out,
             ",\"blocks_considered\":{blocks_considered},\"blocks_pruned\":{pruned},\"blocks_scanned\":{blocks_scanned},\
-             \"rows_scanned\":{rows_scanned},\"bytes_read\":{bytes_read},\"duration_us\":{}}}",
-            self.took.as_micros()
+             \"rows_scanned\":{rows_scanned},\"bytes_read\":{bytes_read}"
         );
     }
 }
