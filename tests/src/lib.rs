@@ -11,6 +11,7 @@ pub mod hanging_disk;
 pub mod load;
 pub mod netns;
 pub mod process;
+pub mod protobuf;
 pub mod release;
 pub mod sample;
 pub mod vtctl;

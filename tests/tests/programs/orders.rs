@@ -1,11 +1,11 @@
 //! Without users and secrets, nothing that changes or deletes is taken from who shows nothing: each route and call of each program is
 //! tried, as the program itself names them. Whoever adds one that is for everybody lists it here.
 
+use crate::routes::{ALL_SOCKETS, LOG_ROUTES, calls, sockets};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
 use std::time::{Duration, Instant};
 use tests::cluster::Layout;
 use tests::process::{Options, PATIENCE, Program, Server};
@@ -14,9 +14,6 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
-
-/// Has a program log its routes.
-const ROUTES: &str = "--loggerLevel=INFO,common::process::service=TRACE";
 
 /// What everybody may send, beside questions and spans: it changes nothing that is kept.
 const HARMLESS: &[&str] = &[
@@ -35,6 +32,8 @@ const HARMLESS: &[&str] = &[
 const QUESTIONS_AND_SPANS: &[&str] = &[
     "/select/jaeger/",
     "/select/logsql/",
+    "/select/mcp",
+    "/.well-known/",
     "/select/prometheus/",
     "/select/tempo/",
     "/select/ui/",
@@ -70,29 +69,6 @@ const OF_OTHER_NODES: &[&str] = &[
     "Raft/Join",
 ];
 
-/// The routes that a program has said to have, with the address of each.
-fn routes(server: &Server) -> Vec<(SocketAddr, String)> {
-    let (socket, route) = (
-        Regex::new("socket=\"([^\"]+)\"").unwrap(),
-        Regex::new("RouteId\\(\\d+\\): \"([^\"]+)\"").unwrap(),
-    );
-    let log = server.log();
-    let lines = log
-        .lines()
-        .filter_map(|line| Some((socket.captures(line)?[1].to_owned(), line)));
-    let of_line = |(socket, line): (String, &str)| -> Vec<(SocketAddr, String)> {
-        // Those of sockets that are switched off are not served.
-        let Some(addr) = log.lines().find_map(|line| tests::process::listening(line, &socket)) else {
-            return Vec::new();
-        };
-        route
-            .captures_iter(line)
-            .map(|route| (addr, route[1].to_owned()))
-            .collect()
-    };
-    lines.flat_map(of_line).collect()
-}
-
 /// The status of a request that shows nothing.
 fn ask(addr: SocketAddr, method: &str, path: &str) -> u16 {
     let mut stream = TcpStream::connect(addr).unwrap();
@@ -108,7 +84,8 @@ fn ask(addr: SocketAddr, method: &str, path: &str) -> u16 {
 fn try_all(server: &Server) -> BTreeSet<String> {
     let parameter = Regex::new("\\{[^}]*\\}").unwrap();
     let mut refused = BTreeSet::new();
-    for (addr, route) in routes(server) {
+    let sockets = sockets(server).into_iter();
+    for (addr, route) in sockets.flat_map(|socket| socket.routes.into_iter().map(move |route| (socket.addr, route))) {
         let is_for_all =
             HARMLESS.contains(&&*route) || QUESTIONS_AND_SPANS.iter().any(|start| route.starts_with(start));
         if is_for_all {
@@ -129,17 +106,9 @@ fn try_all(server: &Server) -> BTreeSet<String> {
 #[test]
 fn no_program_takes_orders_from_who_shows_nothing() {
     let own = |paths: &[&str]| -> BTreeSet<String> { paths.iter().map(|path| (*path).to_owned()).collect() };
-    let ports = [
-        "jaeger.grpcListenAddr",
-        "jaeger.httpListenAddr",
-        "zipkin.listenAddr",
-        "sampling.listenAddr",
-        "jaeger.listenAddr",
-    ];
-    let ports = ports.map(|name| format!("--{name}=127.0.0.1:0"));
-    let single = ports
+    let single = ALL_SOCKETS
         .iter()
-        .fold(Options::default().flag(ROUTES), Options::flag)
+        .fold(Options::default().flag(LOG_ROUTES), Options::flag)
         .start();
     let refused = try_all(&single);
     let snapshots = ["/internal/snapshot/create", "/internal/snapshot/delete"];
@@ -149,7 +118,7 @@ fn no_program_takes_orders_from_who_shows_nothing() {
         "{refused:?}"
     );
 
-    let flags = vec![ROUTES.to_owned()];
+    let flags = vec![LOG_ROUTES.to_owned()];
     let layout = Layout {
         storage: 1,
         storage_flags: flags.clone(),
@@ -180,26 +149,6 @@ fn no_program_takes_orders_from_who_shows_nothing() {
     let (status, refused) = cluster.select[0].get("/select/erase");
     assert!(status == 502 && refused.contains("--cluster.secretFile"), "{refused}");
     assert_eq!(try_all(&cluster.insert[0]), own(&[]));
-}
-
-/// The calls between nodes, as they are defined.
-fn calls() -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../common/proto/vt/v1");
-    let (service, call) = (
-        Regex::new("^service (\\w+)").unwrap(),
-        Regex::new("^  rpc (\\w+)").unwrap(),
-    );
-    let mut calls = Vec::new();
-    for file in std::fs::read_dir(folder).unwrap() {
-        let mut within = String::new();
-        for line in std::fs::read_to_string(file.unwrap().path()).unwrap().lines() {
-            if let Some(named) = service.captures(line) {
-                named[1].clone_into(&mut within);
-            }
-            calls.extend(call.captures(line).map(|named| format!("{within}/{}", &named[1])));
-        }
-    }
-    calls
 }
 
 /// How a storage node answers a stranger who knows the protocol and the cluster, which it tells everybody.
@@ -236,11 +185,11 @@ fn storage_nodes_take_orders_of_members_only() {
     let node = Options::of(Program::Storage).start();
     wait_for_key(&node);
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let calls = calls();
+    let calls = calls("common/proto/vt/v1");
     assert!(calls.len() > 20, "{calls:?}");
-    for name in calls {
-        let is_refused = runtime.block_on(call(&node, &name)) == Code::Unauthenticated;
-        assert_eq!(is_refused, !OF_OTHER_NODES.contains(&&*name), "{name}");
+    for name in calls.iter().map(|path| path.trim_start_matches("/vt.v1.")) {
+        let is_refused = runtime.block_on(call(&node, name)) == Code::Unauthenticated;
+        assert_eq!(is_refused, !OF_OTHER_NODES.contains(&name), "{name}");
     }
 }
 

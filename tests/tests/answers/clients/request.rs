@@ -9,6 +9,7 @@ use serde_json::Value;
 use std::fmt::{self, Display, Formatter};
 use std::future::poll_fn;
 use std::pin::Pin;
+use tests::protobuf::encode;
 use tower::ServiceExt as _;
 use url::form_urlencoded::byte_serialize;
 
@@ -74,7 +75,7 @@ impl Question {
                 .body(Body::empty()),
             "POST" => Request::post(path).body(body.to_owned().into()),
             "GRPC" => {
-                let message = protobuf::encode(&serde_json::from_str(body).unwrap());
+                let message = encode(&serde_json::from_str(body).unwrap());
                 let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
                 Request::post(path)
                     .header("content-type", "application/grpc")
