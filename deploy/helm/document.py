@@ -29,6 +29,30 @@ PORT = {"type": "integer", "minimum": 0, "maximum": 65535}
 COUNT = {"type": "integer", "minimum": 0}
 TEXTS = {"type": "array", "items": {"type": "string"}}
 OBJECTS = {"type": "array", "items": {"type": "object"}}
+TEXT = {"type": "string"}
+RIGHTS = {"type": "array", "minItems": 1, "items": {"enum": ["insert", "select", "metrics", "admin", "erase"]}}
+
+
+def table_of(required: str, optional: str, **types: Json) -> Json:
+    """A table of the file of users. It has no other keys, and texts where `types` say nothing else."""
+    keys = {key: types.get(key, TEXT) for key in f"{required} {optional}".split()}
+    return {"type": "object", "properties": keys, "required": required.split(), "additionalProperties": False}
+
+
+USER = table_of("name rights", "password_hash token_sha256 tenants", rights=RIGHTS, tenants=TEXTS)
+PROVIDER = table_of(
+    "name issuer",
+    """label client_id client_secret client_secret_file clientSecretRef scopes audiences header session name_claim end_session ca_file
+    caCertificate allow_http jwks_url jwks_token_file jwks_file alb_keys_url alb_arn""",
+    clientSecretRef=table_of("name key", ""),
+    scopes=TEXTS,
+    audiences=TEXTS,
+    end_session={"type": "boolean"},
+    allow_http={"type": "boolean"},
+)
+GRANT = table_of(
+    "provider claim value rights", "tenants", value={**TEXTS, "type": ["string", "array"]}, rights=RIGHTS, tenants=TEXTS
+)
 # By the last part of a key's path, whatever its default.
 BY_NAME: dict[str, Json] = {
     "replicaCount": COUNT,
@@ -38,6 +62,7 @@ BY_NAME: dict[str, Json] = {
     "servicePort": {**PORT, "type": ["integer", "string"], "pattern": "^[0-9]*$"},
     "otlpGRPCPort": PORT,
     "tag": TEXT_OR_NUMBER,
+    "gigabytePrice": TEXT_OR_NUMBER,
     "retentionPeriod": {"type": ["string", "integer"]},
     "retentionDiskSpaceUsage": TEXT_OR_NUMBER,
     "retentionMaxDiskUsagePercent": TEXT_OR_NUMBER,
@@ -46,6 +71,10 @@ BY_NAME: dict[str, Json] = {
     "pathType": {"enum": ["Prefix", "Exact", "ImplementationSpecific"]},
     "imagePullSecrets": {"type": "array", "items": {"type": ["string", "object"]}},
     "accessModes": TEXTS,
+    "trustedProxies": TEXTS,
+    "users": {"type": "array", "items": USER},
+    "providers": {"type": "array", "items": PROVIDER},
+    "grants": {"type": "array", "items": GRANT},
     "hosts": OBJECTS,
     "extraObjects": {"type": "array", "items": {"type": ["string", "object"]}},
     "maxUnavailable": {"type": ["integer", "string"]},
@@ -66,7 +95,7 @@ OPAQUE = {
 }  # fmt: skip
 
 # They guard access or secrets: at a wrong place, or with other keys within, they would leave it open.
-GUARDS = {"auth", "cluster", "loadBalancerSourceRanges", "mask", "networkPolicy", "tls"}
+GUARDS = {"audit", "auth", "cluster", "loadBalancerSourceRanges", "mask", "networkPolicy", "tls"}
 
 # Without these nothing can be made, whereas `null` for any other text or number says that there is none.
 NEEDED = {"dnsDomain", "maxReplicas", "maxUnavailable", "mountPath", "pathType", "replicationFactor", "repository", "size"}

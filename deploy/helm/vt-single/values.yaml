@@ -31,6 +31,38 @@ auth:
   # -- Secret with `auth.toml`, a file with users and their rights (docs/security.md). Its list `open` must contain `health`, and also `metrics` if
   # Prometheus has no credentials. Default: everyone may do everything
   secretName: ""
+  # -- Users with a password or a token, instead of `secretName`: objects with the keys of `[[user]]` (docs/security.md). The chart writes the file out
+  # of these, `providers` and `grants`. A change restarts no pod
+  users: []
+  # -- Providers of OpenID Connect (docs/providers.md): objects with the keys of `[[provider]]`. Beside these, `clientSecretRef` names the `name` and
+  # `key` of a Secret with the client secret, and `caCertificate` is the provider's authority in PEM
+  providers: []
+  # -- Which claims give which rights in which tenants: objects with the keys of `[[grant]]`
+  grants: []
+  # -- Address at which browsers reach the server, such as `https://traces.example`. Required by providers with a `client_id`
+  publicUrl: ""
+  # -- With `users` or `providers`: `/metrics` needs no credentials
+  openMetrics: true
+
+audit:
+  # -- Where the audit log goes (docs/audit.md): `stdout`, or a file on a volume. Default: there is none
+  log: ""
+  # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. Behind them the log has the client that `X-Forwarded-For` names
+  trustedProxies: []
+
+tenants:
+  # -- Names and limits of tenants in TOML (docs/security.md). A change restarts no pod
+  config: ""
+
+prices:
+  # -- Prices of language models in TOML (docs/genai.md). A change restarts no pod
+  config: ""
+
+usage:
+  # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/usage.md), such as `0.08`. Default: bytes only
+  gigabytePrice: ""
+  # -- Its currency, such as `EUR`. Default: that of the flag `--usage.currency`
+  currency: ""
 
 mask:
   # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/privacy.md), such as `builtin = "all"`. A change restarts no

@@ -299,6 +299,9 @@ def test_a_name_is_refused_that_kubernetes_makes_no_pods_for(chart, component):
     assert f"set fullnameOverride to one of at most {len(longest)}" in refusal(chart, f"fullnameOverride={longest}x")
 
 
+AUTH = ["secretName", "operatorSecretName", "users", "providers", "grants", "publicUrl", "openMetrics"]
+
+
 @pytest.mark.parametrize(
     "chart, wrong, right",
     [
@@ -317,7 +320,8 @@ def test_a_name_is_refused_that_kubernetes_makes_no_pods_for(chart, component):
         ("vt-cluster", "vtstorage.cluster", "cluster"),
         ("vt-single", "server.auth", "auth"),
         ("vt-single", "tls.enabled", "tls.secretName"),
-        ("vt-cluster", "auth.existingSecret", "auth.secretName or auth.operatorSecretName"),
+        ("vt-cluster", "auth.existingSecret", " or ".join(f"auth.{key}" for key in AUTH)),
+        ("vt-single", "audit.enabled", "audit.log or audit.trustedProxies"),
         ("vt-cluster", "vtselect.networkPolicy.namespaces", "vtselect.networkPolicy.enabled or vtselect.networkPolicy.from"),
         ("vt-single", "server.loadBalancerSourceRanges", "server.service.loadBalancerSourceRanges"),
     ],

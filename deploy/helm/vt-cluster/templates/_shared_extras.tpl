@@ -1,5 +1,5 @@
 {{- /* A copy of deploy/helm/shared/_extras.tpl, by document.py: to be changed there. */}}
-{{/* The service account of all pods, the rules for masking, and the objects that the values add */}}
+{{/* The service account of all pods, the files that values have, and the objects that the values add */}}
 {{- define "vt.extras" -}}
 {{- if .Values.serviceAccount.create }}
 ---
@@ -10,14 +10,27 @@ metadata:
   {{- toYaml (set $metadata "name" (include "vt.serviceAccount" .)) | nindent 2 }}
 automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
 {{- end }}
-{{- with .Values.mask.rules }}
+{{- range $name, $file := include "vt.allFiles" . | fromJson }}
+{{- with $file.text }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "vt.metadata" (dict "root" $ "name" "mask") | nindent 2 }}
+  {{- include "vt.metadata" (dict "root" $ "name" $name) | nindent 2 }}
 data:
-  mask.toml: {{ quote . }}
+  {{ $name }}.toml: {{ quote . }}
+{{- end }}
+{{- end }}
+{{- if include "vt.users.areInValues" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "vt.metadata" (dict "root" . "name" "users") | nindent 2 }}
+data:
+  {{- range $key, $text := include "vt.users.files" . | fromJson }}
+  {{ $key }}: {{ b64enc $text }}
+  {{- end }}
 {{- end }}
 {{- range .Values.extraObjects }}
 ---

@@ -40,7 +40,12 @@ Query them in Grafana, with a data source of the type
   Jaeger: {{ $url }}/select/jaeger
 Or look at them at {{ include "vt.notes.scheme" . }}://localhost:{{ include "vt.port" . }}{{ include "vt.pathPrefix" . }}/ui/ while this runs:
   kubectl -n {{ .root.Release.Namespace }} port-forward svc/{{ include "vt.component" . }} {{ include "vt.port" . }}:{{ include "vt.servicePort" . }}
-{{- $isOpen := not (or (include "vt.hasTls" .) .root.Values.auth.secretName) }}
+{{- range .root.Values.auth.providers }}
+{{- if .client_id }}
+At the provider {{ .name }}, register the redirect URI {{ trimSuffix "/" $.root.Values.auth.publicUrl }}/select/ui/session/{{ .name }}/done
+{{- end }}
+{{- end }}
+{{- $isOpen := not (or (include "vt.hasTls" .) (include "vt.users.secretName" .root)) }}
 {{- if and $isOpen (eq "LoadBalancer" (get .root.Values .name).service.type) (not (hasKey (include "vt.extraArgs" . | fromJson) "http.hostNames")) }}
 If browsers open it by a public name, set {{ .name }}.extraArgs."http.hostNames" to that name.
 {{- end }}

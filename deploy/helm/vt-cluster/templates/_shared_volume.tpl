@@ -43,8 +43,8 @@ containers */}}
 {{- range $folder, $_ := include "vt.secrets" . | fromJson -}}
 {{- $mounts = append $mounts (dict "name" (include "vt.secretVolume" $folder) "mountPath" (printf "/etc/vt/%s" $folder) "readOnly" true) -}}
 {{- end -}}
-{{- if include "vt.masks" . -}}
-{{- $mounts = append $mounts (dict "name" "mask" "mountPath" "/etc/vt/mask" "readOnly" true) -}}
+{{- range $name, $_ := include "vt.files" . | fromJson -}}
+{{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/etc/vt/%s" $name) "readOnly" true) -}}
 {{- end -}}
 {{- with concat $mounts (default (list) .mounts) (default (list) $values.extraVolumeMounts) -}}
 volumeMounts:
@@ -66,8 +66,8 @@ volumeMounts:
 {{- range $folder, $secret := include "vt.secrets" . | fromJson -}}
 {{- $volumes = append $volumes (dict "name" (include "vt.secretVolume" $folder) "secret" (dict "secretName" $secret)) -}}
 {{- end -}}
-{{- if include "vt.masks" . -}}
-{{- $volumes = append $volumes (dict "name" "mask" "configMap" (dict "name" (include "vt.maskRulesName" .root))) -}}
+{{- range $name, $_ := include "vt.files" . | fromJson -}}
+{{- $volumes = append $volumes (dict "name" $name "configMap" (dict "name" (include "vt.component" (dict "root" $.root "name" $name)))) -}}
 {{- end -}}
 {{- with concat $volumes (default (list) .volumes) (default (list) $values.extraVolumes) -}}
 volumes:

@@ -38,7 +38,7 @@
 {{- end -}}
 {{- if eq "true" (toString (get $args "internal.tlsInsecureSkipVerify")) }}{{ $flags = append $flags "--tlsInsecureSkipVerify" }}{{ end -}}
 {{- end -}}
-{{- if .Values.auth.secretName -}}
+{{- if include "vt.users.secretName" . -}}
 {{- $flags = append $flags "--bearerTokenFile=/etc/vt/operator/token" -}}
 {{- end -}}
 {{- toJson $flags -}}

@@ -38,4 +38,14 @@
 {{- if and .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
 {{- $wrong = append $wrong "auth.secretName needs auth.operatorSecretName: the token of the user that drains storage nodes" }}
 {{- end }}
+{{- if include "vt.users.areInValues" . }}
+{{- $hasOperator := false }}
+{{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" .rights) }}{{ $hasOperator = true }}{{ end }}{{ end }}
+{{- if not (and $hasOperator .Values.auth.operatorSecretName) }}
+{{- $wrong = append $wrong "storage nodes are drained by a user: auth.users needs one with the right admin and a token_sha256, and auth.operatorSecretName a Secret with that token (docs/providers.md)" }}
+{{- end }}
+{{- end }}
+{{- if and (include "vt.users.signIn" .) .Values.vtselect.enabled (not (include "vt.cluster.secretName" .)) }}
+{{- $wrong = append $wrong "a provider with client_id needs cluster.secretName here: by that secret, one select node ends a sign-in that another has begun" }}
+{{- end }}
 {{- include "vt.check" (dict "root" . "names" (list "vtinsert" "vtselect" "vtstorage") "wrong" $wrong) }}

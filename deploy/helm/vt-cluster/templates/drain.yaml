@@ -12,7 +12,7 @@ many pods will run then, and so does who cannot look: the script finds out by it
 {{- if $values.enabled }}
 {{- $mounts := list }}
 {{- $volumes := list }}
-{{- range $folder, $secret := pick (include "vt.secrets" $at | fromJson) "tls" (ternary "operator" "cluster" (ne "" .Values.auth.secretName)) }}
+{{- range $folder, $secret := pick (include "vt.secrets" $at | fromJson) "tls" (ternary "operator" "cluster" (ne "" (include "vt.users.secretName" .))) }}
 {{- $mounts = append $mounts (dict "name" $folder "mountPath" (printf "/etc/vt/%s" $folder) "readOnly" true) }}
 {{- $volumes = append $volumes (dict "name" $folder "secret" (dict "secretName" $secret "optional" true)) }}
 {{- end }}

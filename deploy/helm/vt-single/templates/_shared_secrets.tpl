@@ -1,16 +1,21 @@
 {{- /* A copy of deploy/helm/shared/_secrets.tpl, by document.py: to be changed there. */}}
-{{/* Secrets of pods: which there are, where they are mounted, and the flags that name them. */}}
+{{/* Secrets and other files of pods: which there are, where they are mounted, and the flags that name them. */}}
 
 {{/* The secrets of a component by their folder in /etc/vt, as JSON */}}
 {{- define "vt.secrets" -}}
-{{- $secrets := dict "tls" .root.Values.tls.secretName "auth" .root.Values.auth.secretName -}}
+{{- $secrets := dict "tls" .root.Values.tls.secretName "auth" (include "vt.users.secretName" .root) -}}
 {{- if ne .name "server" -}}
 {{- $_ := set $secrets "cluster" (include "vt.cluster.secretName" .root) -}}
 {{- end -}}
-{{- if and .root.Values.auth.secretName (eq .name "vtstorage") -}}
+{{- if and $secrets.auth (eq .name "vtstorage") -}}
 {{- $_ := set $secrets "operator" .root.Values.auth.operatorSecretName -}}
 {{- end -}}
-{{- if include "vt.masks" . -}}
+{{- if has .name (list "server" "vtselect") -}}
+{{- range $place, $provider := .root.Values.auth.providers -}}
+{{- $_ := set $secrets (printf "client-secret-%d" $place) ($provider.clientSecretRef).name -}}
+{{- end -}}
+{{- end -}}
+{{- if hasKey (include "vt.files" . | fromJson) "mask" -}}
 {{- $_ := set $secrets "mask-key" .root.Values.mask.hashKeySecretName -}}
 {{- end -}}
 {{- $found := dict -}}
@@ -20,20 +25,29 @@
 {{- toJson $found -}}
 {{- end -}}
 
-{{/* Whether the component takes spans, and has rules for masking them */}}
-{{- define "vt.masks" -}}
-{{- if and .root.Values.mask.rules (has .name (list "server" "vtinsert")) }}true{{ end -}}
+{{/* Files whose texts stand in values, as JSON: the ConfigMap NAME has NAME.toml, in /etc/vt/NAME. "readers" are the nodes of a cluster that have
+the flag */}}
+{{- define "vt.allFiles" -}}
+{{- $mask := dict "text" .Values.mask.rules "flag" "mask.config" "readers" (list "vtinsert") -}}
+{{- $tenants := dict "text" .Values.tenants.config "flag" "tenant.config" "readers" (list "vtinsert" "vtselect") -}}
+{{- $prices := dict "text" .Values.prices.config "flag" "prices.config" "readers" (list "vtselect") -}}
+{{- toJson (dict "mask" $mask "tenants" $tenants "prices" $prices) -}}
 {{- end -}}
 
-{{- define "vt.maskRulesName" -}}
-{{- include "vt.component" (dict "root" . "name" "mask") -}}
+{{/* Those that a component has, with their flags, as JSON */}}
+{{- define "vt.files" -}}
+{{- $found := dict -}}
+{{- range $name, $file := include "vt.allFiles" .root | fromJson -}}
+{{- if and $file.text (has $.name (append $file.readers "server")) }}{{ $_ := set $found $name $file.flag }}{{ end -}}
+{{- end -}}
+{{- toJson $found -}}
 {{- end -}}
 
 {{- define "vt.secretVolume" -}}
 {{- ternary "cluster-secret" . (eq . "cluster") -}}
 {{- end -}}
 
-{{/* The flags of any program about its listener, its users, masking and the cluster's secret, as JSON */}}
+{{/* The flags of any program about its listener, its users, its files, usage, the audit log and the cluster's secret, as JSON */}}
 {{- define "vt.secretFlags" -}}
 {{- $secrets := include "vt.secrets" . | fromJson -}}
 {{- $flags := dict -}}
@@ -42,7 +56,12 @@
 {{- end -}}
 {{- if $secrets.auth }}{{ $_ := set $flags "auth.config" "/etc/vt/auth/auth.toml" }}{{ end -}}
 {{- if $secrets.cluster }}{{ $_ := set $flags "cluster.secretFile" "/etc/vt/cluster/secret" }}{{ end -}}
-{{- if include "vt.masks" . }}{{ $_ := set $flags "mask.config" "/etc/vt/mask/mask.toml" }}{{ end -}}
+{{- range $name, $flag := include "vt.files" . | fromJson }}{{ $_ := set $flags $flag (printf "/etc/vt/%s/%s.toml" $name $name) }}{{ end -}}
+{{- if has .name (list "server" "vtselect") -}}
+{{- range $name, $value := pick .root.Values.usage "gigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
+{{- end -}}
+{{- with .root.Values.audit.log }}{{ $_ := set $flags "audit.log" . }}{{ end -}}
+{{- with .root.Values.audit.trustedProxies }}{{ $_ := set $flags "audit.trustedProxies" (join "," .) }}{{ end -}}
 {{- if get $secrets "mask-key" }}{{ $_ := set $flags "mask.hashKeyFile" "/etc/vt/mask-key/key" }}{{ end -}}
 {{- toJson $flags -}}
 {{- end -}}

@@ -149,6 +149,10 @@ access in VictoriaTraces' charts and otherwise here. "names" are the components 
 {{- if and .root.Values.mask.hashKeySecretName (not .root.Values.mask.rules) -}}
 {{- $wrong = append $wrong "mask.hashKeySecretName masks nothing without mask.rules" -}}
 {{- end -}}
+{{- if and .root.Values.audit.trustedProxies (not .root.Values.audit.log) -}}
+{{- $wrong = append $wrong "audit.trustedProxies has no effect without audit.log" -}}
+{{- end -}}
+{{- $wrong = concat $wrong (include "vt.users.wrong" .root | fromJsonArray) -}}
 {{- with $wrong -}}
 {{- fail (printf "\n\n  %s\n" (join "\n  " .)) -}}
 {{- end -}}
