@@ -1,5 +1,7 @@
 // Tenants: the bar names the one whose spans are shown.
 
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -72,4 +74,45 @@ test('a copied link names the tenant, as others may begin with another one', asy
     await page.keyboard.press('y');
     await page.getByText('Copied the link').waitFor();
   });
+});
+
+test('users are offered their own tenants, and no picker where they have one', async (t) => {
+  const patterns = { one: ['1:0'], two: ['2:0', '1:0'], account: ['7:1', '7:*'], many: ['9:0', '9:*'] };
+  const users = Object.entries(patterns).map(([name, tenants]) => {
+    const digest = createHash('sha256').update(name).digest('hex');
+    return `[[user]]\nname = "${name}"\ntoken_sha256 = "${digest}"\nrights = ["select"]\ntenants = ${JSON.stringify(tenants)}\n`;
+  });
+  const teams = Array.from({ length: 12 }, (_, number) => `[[tenant]]\nid = "9:${number}"\nnames = ["team-${number}"]\n`);
+  await writeFile(join(folder, 'users.toml'), ['open = ["health"]\n', ...users].join(''));
+  await writeFile(join(folder, 'teams.toml'), TENANTS + teams.join(''));
+  const guarded = await start([`--auth.config=${join(folder, 'users.toml')}`, `--tenant.config=${join(folder, 'teams.toml')}`]);
+  t.after(() => guarded.stop());
+  const page = await browser.page(`${server.url}/ui/`);
+  const [button, panel] = [page.getByTitle('Tenant'), page.getByRole('group', { name: 'Tenant' })];
+  const shown = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
+  const comeAs = async (/** @type {string} */ user) => {
+    await page.setExtraHTTPHeaders({ authorization: `Bearer ${user}` });
+    await page.goto(`${guarded.url}/ui/`);
+  };
+
+  await comeAs('two');
+  await shown('bank');
+  await button.click();
+  assert.deepEqual(await panel.getByRole('button').allTextContents(), ['bank2:0', 'shop1:0']);
+
+  await comeAs('account');
+  await button.click();
+  await panel.getByLabel('Another tenant').fill('7:5');
+  await page.keyboard.press('Enter');
+  await shown('7:5');
+
+  await comeAs('many');
+  await button.click();
+  await panel.getByLabel('Find a tenant').fill('M-11');
+  await page.keyboard.press('Enter');
+  await shown('team-11');
+
+  await comeAs('one');
+  await page.waitForLoadState('networkidle');
+  assert.equal(await button.count(), 0);
 });

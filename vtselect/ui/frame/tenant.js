@@ -1,15 +1,20 @@
 // Whose spans are shown. Hidden where there is no choice.
 
 import { change, get } from '../shared/address.js';
-import { icon, make } from '../shared/dom.js';
+import { fill, icon, make } from '../shared/dom.js';
 import { choice, popup } from '../shared/popup.js';
 
 /** @typedef {import('../shared/types.js').About} About */
 
+/** From so many tenants on, a field narrows the list. */
+const MANY = 10;
+
 /** @param {About} known */
 export function tenantButton(known) {
   const now = known.tenant || get('tenant');
-  if (known.tenants.length < 2 && !get('tenant')) return null;
+  // Most servers without users have one tenant, though anybody could name others.
+  const hasChoice = known.tenants.length > 1 || (known.user !== null && known.more_tenants);
+  if (!hasChoice && !get('tenant')) return null;
   const shown = known.tenants.find((tenant) => tenant.id === now);
   const button = make('button', { type: 'button', class: 'quiet', title: 'Tenant' }, shown?.name || now, icon('down'));
   return popup(
@@ -20,15 +25,29 @@ export function tenantButton(known) {
         close();
         change({ tenant });
       };
-      return [
-        ...known.tenants.map((tenant) =>
-          choice(tenant.name || tenant.id, () => show(tenant.id), { on: tenant.id === now, hint: tenant.name ? tenant.id : '' }),
-        ),
-        known.more_tenants && other(show),
-      ];
+      return [...listed(known.tenants, now, show), known.more_tenants && other(show)];
     },
     'Tenant',
   );
+}
+
+/** By their names, with a field that narrows them where they are many. @param {About['tenants']} tenants @param {string} now @param {(tenant: string) => void} show */
+function listed(tenants, now, show) {
+  const text = (/** @type {About['tenants'][number]} */ tenant) => tenant.name || tenant.id;
+  const sorted = [...tenants].sort((a, b) => text(a).localeCompare(text(b), undefined, { numeric: true }));
+  const list = make('div', {});
+  const field = make('input', { 'aria-label': 'Find a tenant', placeholder: 'Find a tenant', autofocus: true });
+  const draw = () => {
+    const found = sorted.filter((tenant) => `${text(tenant)} ${tenant.id}`.toLowerCase().includes(field.value.trim().toLowerCase()));
+    const choices = found.map((tenant) =>
+      choice(text(tenant), () => show(tenant.id), { on: tenant.id === now, hint: tenant.name ? tenant.id : '' }),
+    );
+    fill(list, choices, field.value !== '' && found.length === 0 && make('p', { class: 'second small' }, 'No tenant has this name'));
+  };
+  field.addEventListener('input', draw);
+  field.addEventListener('keydown', (event) => event.key === 'Enter' && list.querySelector('button')?.click());
+  draw();
+  return [tenants.length >= MANY && make('div', { class: 'range-form' }, make('span', { class: 'field' }, field)), list];
 }
 
 /** Tenants that have no names are not listed. @param {(tenant: string) => void} show */
