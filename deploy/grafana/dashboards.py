@@ -415,10 +415,65 @@ def red_dashboard() -> Json:
     }
 
 
+# What models cost, and how they and tools behave: PromQL over spans, the same for all instrumentations.
+MODEL, TOOL = "gen_ai_request_model", "gen_ai_tool_name"
+COST, CALLS, TOOLS = "traces_genai_cost_total", "gen_ai_client_inference_duration_seconds", "gen_ai_execute_tool_duration_seconds"
+INPUT, CACHED, OUTPUT = (f"gen_ai_client_inference_usage_{of}_tokens_total" for of in ("input", "cache_read_input", "output"))
+
+
+def genai_rate(metric: str, by: str, more: str = "") -> str:
+    return f'sum by ({by}) (rate({metric}{{service=~"$service"{more}}}[$__rate_interval]))'
+
+
+def genai_share(part: str, whole: str) -> str:
+    return f"({part} or 0 * {whole}) / {whole}"
+
+
+def genai_failing(histogram: str, by: str) -> str:
+    return genai_share(genai_rate(f"{histogram}_count", by, ', error_type!=""'), genai_rate(f"{histogram}_count", by))
+
+
+def genai_slow(histogram: str, by: str) -> str:
+    return f"histogram_quantile(0.95, {genai_rate(f'{histogram}_bucket', f'{by}, le')})"
+
+
+BY_MODEL, BY_TOOL = "{{gen_ai_request_model}}", "{{gen_ai_tool_name}}"
+GENAI_CHARTS = [
+    ("Cost per hour, by model", "At the prices of --prices.config. Calls without a price are not in it", COUNT,
+     f"3600 * {genai_rate(COST, f'{MODEL}, currency')}", BY_MODEL + ", {{currency}}"),
+    ("Cost per hour, by service", "At the prices of --prices.config. Calls without a price are not in it", COUNT,
+     f"3600 * {genai_rate(COST, 'service, currency')}", "{{service}}, {{currency}}"),
+    ("Calls without a price", "Per hour. Add these models to the file of --prices.config", COUNT,
+     or_none(f"3600 * {genai_rate('traces_genai_unpriced_calls_total', 'gen_ai_response_model')}", "gen_ai_response_model"),
+     "{{gen_ai_response_model}}"),
+    ("Input tokens", "Those of caches included", SPANS_PER_SECOND, genai_rate(INPUT, MODEL), BY_MODEL),
+    ("Input read from the cache", "Its share of all input", RATIO,
+     genai_share(genai_rate(CACHED, MODEL), genai_rate(INPUT, MODEL)), BY_MODEL),
+    ("Output tokens", "Those of reasoning included", SPANS_PER_SECOND, genai_rate(OUTPUT, MODEL), BY_MODEL),
+    ("Calls of models that fail", "Their share", RATIO, genai_failing(CALLS, MODEL), BY_MODEL),
+    ("Time of calls", "95th percentile", SECONDS, genai_slow(CALLS, MODEL), BY_MODEL),
+    ("Time to the first token", "95th percentile, of answers that are streamed", SECONDS,
+     genai_slow("gen_ai_client_inference_time_to_first_chunk_seconds", MODEL), BY_MODEL),
+    ("Calls of tools that fail", "Their share", RATIO, genai_failing(TOOLS, TOOL), BY_TOOL),
+    ("Time of tools", "95th percentile", SECONDS, genai_slow(TOOLS, TOOL), BY_TOOL),
+    ("Time of agents' runs", "95th percentile", SECONDS,
+     genai_slow("gen_ai_invoke_agent_duration_seconds", "gen_ai_agent_name"), "{{gen_ai_agent_name}}"),
+]  # fmt: skip
+
+
+def genai_dashboard() -> Json:
+    panels = [red_chart(n + 1, n % 3 * 8, n // 3 * 8, 8, *chart) for n, chart in enumerate(GENAI_CHARTS)]
+    for chart in panels:
+        # An exemplar is a span's duration: it has no place among costs and tokens.
+        chart["targets"][0]["exemplar"] = chart["fieldConfig"]["defaults"]["unit"] == SECONDS
+    return red_dashboard() | {"uid": "vt-genai", "title": "vt: models, tools and their cost", "panels": panels}
+
+
 def main() -> None:
     made = {uid: dashboard(uid, title, app, rows) for uid, (title, app, rows) in DASHBOARDS.items()}
     made["vt-traces"] = traces_dashboard()
     made["vt-red"] = red_dashboard()
+    made["vt-genai"] = genai_dashboard()
     keep(__file__, {HERE / f"{uid}.json": json.dumps(one, indent=1) + "\n" for uid, one in made.items()})
 
 

@@ -20,3 +20,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests to {{ index $labels "service" }} fail'
+  # The limit is in the currency of --prices.config.
+  - name: models
+    type: vlogs
+    interval: 5m
+    rules:
+      - alert: HighModelCost
+        expr: '_time:1h genai:kind:=model | stats by ("resource_attr:service.name") sum(genai:cost) as cost | filter cost:>10 | rename "resource_attr:service.name" as service'
+        labels: {severity: warning}
+        annotations:
+          summary: 'The calls of models by {{ index $labels "service" }} cost {{ $value | printf "%.2f" }} in the last hour'
+      - alert: ModelWithoutPrice
+        expr: '_time:1h genai:input_tokens:* -genai:cost:* | stats by ("resource_attr:service.name", genai:model) count() as calls | rename "resource_attr:service.name" as service, genai:model as model'
+        labels: {severity: info}
+        annotations:
+          summary: '{{ index $labels "model" }} has no price, so HighModelCost misses {{ $value }} calls by {{ index $labels "service" }}'

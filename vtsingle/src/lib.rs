@@ -7,8 +7,9 @@ pub use config::{SingleConfig, command};
 
 use axum::Router;
 use common::access::{ClusterSecrets, Needs, Orders};
-use common::config::EffectiveFlags;
+use common::config::{EffectiveFlags, Period};
 use common::http::{Lifecycle, bind};
+use common::ids::TenantId;
 use common::process::{Service, SetupError};
 use common::telemetry::Metrics;
 use common::tenancy::Quotas;
@@ -17,7 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use vtinsert::{Receiver, TimeWindow};
+use vtinsert::{Intake, Receiver, TimeWindow};
 use vtselect::{Erasers, Program, QueryApis, Storage};
 use vtstorage::cluster::cluster_of;
 use vtstorage::engine::error::StorageError;
@@ -64,23 +65,20 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let addr = front.http.as_ref().and_then(|listener| listener.local_addr().ok());
     let settings = SingleSettings::new(engine.clone(), addr);
     let waiting = tokio::spawn(settings.clone().tell_of_waiting());
+    let tenants = settings.tenants();
+    let watching = tokio::spawn(tenants.clone().watch());
     let snapshots = Arc::new(Snapshots::new(path, engine.clone(), None));
     let eraser = NodeEraser::alone(engine.clone(), snapshots.clone()).await?;
     let erasing = tokio::spawn(eraser.clone().follow());
     let operators = internal_router(engine.clone())
         .merge(settings.router())
+        .merge(tenants.router())
         .merge(snapshot_router(snapshots));
     let quotas = front.quotas.clone();
     let (store, future) = (engine.clone(), config.storage.future_retention.into());
-    // An operator may change the retention at any time.
-    let window = move || TimeWindow {
-        past: retention(&store),
-        future,
-    };
-    let store = engine.clone();
     let receiver = Receiver::with_window(
         config.insert.clone(),
-        move || store.kept_of(window().around(store.now())),
+        move |tenant| intake(&store, future, tenant),
         engine.clone(),
         quotas,
         masks,
@@ -88,11 +86,13 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let pool = engine.query_pool().clone();
     let (store, kept) = (engine.clone(), engine.clone());
     let storage = Storage::Here {
-        retention: Box::new(move || retention(&kept)),
+        retention: Box::new(move |tenant| retention(&kept, tenant)),
         figures: Box::new(move || store.figures()),
     };
     let program = Program::of(&front.service, storage);
     let queries = vtselect::query_apis(&config.select, engine.clone(), pool, front.quotas.clone())
+        .with_prices()
+        .map_err(SetupError::Io)?
         .with_erasure(Erasers::Here(eraser))
         .with_page(program)
         .map_err(SetupError::Io)?;
@@ -114,6 +114,7 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     ready.abort();
     front.service.end().await;
     waiting.abort();
+    watching.abort();
     erasing.abort();
     let closed = engine.shutdown().await;
     // A store that cannot be written cannot be closed either: the first reason is the one to tell.
@@ -183,8 +184,24 @@ impl Front {
     }
 }
 
-fn retention(engine: &Engine) -> Duration {
-    Duration::from_secs(engine.retention().now)
+/// Of a tenant, or the general one.
+fn retention(engine: &Engine, tenant: Option<TenantId>) -> Duration {
+    let own = tenant.and_then(|tenant| engine.listed_tenants().retention_of(tenant));
+    own.map_or_else(
+        || Duration::from_secs(engine.retention().now),
+        |days| Period::from_days(days.into()).into(),
+    )
+}
+
+/// Asked for each request: an operator may change retentions and quotas at any time.
+fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> Intake {
+    let (past, listed) = (retention(engine, None), engine.listed_tenants());
+    Intake::new(
+        TimeWindow { past, future },
+        engine.now(),
+        engine.general_first_day(),
+        listed.get(tenant),
+    )
 }
 
 /// A part of a cluster's spans is no store: what is stored to it here the cluster would delete, and the other way round.

@@ -1,5 +1,6 @@
 //! References to columns: the intrinsic fields of a span and the attributes of each level.
 
+use super::ComputedColumn;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -82,6 +83,7 @@ pub enum Column {
         field: LinkField,
         index: Option<u32>,
     },
+    Computed(ComputedColumn),
 }
 
 impl Column {

@@ -69,19 +69,37 @@ impl Comparison {
     }
 }
 
-/// Whether it is a text that `test` holds for, or a list with such an item.
-pub(super) fn any_text(value: &ColumnValue<'_>, test: &dyn Fn(&str) -> bool) -> bool {
-    match typed(value) {
-        Typed::List(items) => items.iter().filter_map(AttrValue::as_str).any(test),
-        value => matches!(value, Typed::Text(text) if test(text)),
-    }
+/// The meaning of [`Predicate::Like`](super::Predicate::Like).
+pub fn is_like(value: &ColumnValue<'_>, matches: &dyn Fn(&str) -> bool) -> bool {
+    let has_text = match typed(value) {
+        Typed::List(items) => items.iter().filter_map(AttrValue::as_str).any(matches),
+        value => matches!(value, Typed::Text(text) if matches(text)),
+    };
+    has_text || has_maps(value) && matches(&value.to_text())
 }
 
-/// Whether it is a text that `test` holds for, or a list of such items only.
-pub(super) fn every_text(value: &ColumnValue<'_>, test: &dyn Fn(&str) -> bool) -> bool {
-    match typed(value) {
-        Typed::List(items) => items.iter().all(|item| item.as_str().is_some_and(test)),
-        value => matches!(value, Typed::Text(text) if test(text)),
+/// The meaning of [`Predicate::Unlike`](super::Predicate::Unlike).
+pub fn is_unlike(value: &ColumnValue<'_>, matches: &dyn Fn(&str) -> bool) -> bool {
+    let is_of_texts = match typed(value) {
+        Typed::List(items) => items.iter().all(|item| item.as_str().is_some()),
+        value => matches!(value, Typed::Text(_)),
+    };
+    (is_of_texts || has_maps(value)) && !is_like(value, matches)
+}
+
+/// Whether it is a map, or a list with one. Some senders have as JSON text what others have in this form.
+fn has_maps(value: &ColumnValue<'_>) -> bool {
+    fn within(value: &AttrValue) -> bool {
+        match value {
+            AttrValue::Map(_) => true,
+            AttrValue::Array(items) => items.iter().any(within),
+            _ => false,
+        }
+    }
+    match value {
+        ColumnValue::Attr(value) => within(value),
+        ColumnValue::Computed(value) => within(value),
+        _ => false,
     }
 }
 

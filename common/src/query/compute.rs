@@ -57,18 +57,17 @@ pub fn any_result(expr: &CompiledExpr, span: &dyn Cells, test: &mut dyn FnMut(&C
         Expr::Value(value) => test(&ColumnValue::Attr(value)),
         Expr::Column(column) => span.any_cell(column, test),
         Expr::Any(parts) => parts.iter().any(|part| any_result(part, span, test)),
-        Expr::First(parts) => {
-            let (mut found, mut holds) = (false, false);
-            for part in parts {
-                holds = any_result(part, span, &mut |value| {
-                    found = true;
-                    test(value)
-                });
-                if found {
-                    break;
-                }
-            }
-            holds
+        Expr::First(parts) => of_first(parts.iter(), span, test).unwrap_or(false),
+        Expr::When(of) => matches(&of.0, span) && any_result(&of.1, span, test),
+        Expr::ByText(of) => {
+            let mut holds = None;
+            any_result(&of.0, span, &mut |value| {
+                let text = value.to_text();
+                let cases = of.1.iter().filter(|(pattern, _)| fits(pattern, &text));
+                holds = of_first(cases.map(|(_, case)| case), span, test);
+                holds.is_some()
+            });
+            holds.unwrap_or(false)
         }
         Expr::Arithmetic(how, sides) => any_result(&sides.0, span, &mut |left| {
             any_result(&sides.1, span, &mut |right| {
@@ -89,6 +88,43 @@ pub fn any_result(expr: &CompiledExpr, span: &dyn Cells, test: &mut dyn FnMut(&C
             });
             holds
         }
+    }
+}
+
+/// Whether `test` holds for a value of the first expression that has one; `None` where none has.
+fn of_first<'e>(
+    mut parts: impl Iterator<Item = &'e CompiledExpr>,
+    span: &dyn Cells,
+    test: &mut dyn FnMut(&ColumnValue<'_>) -> bool,
+) -> Option<bool> {
+    parts.find_map(|part| {
+        let mut found = false;
+        let holds = any_result(part, span, &mut |value| {
+            found = true;
+            test(value)
+        });
+        found.then_some(holds)
+    })
+}
+
+/// Whether a whole text matches a pattern in which `*` stands for anything.
+fn fits(pattern: &str, text: &str) -> bool {
+    // Most patterns differ from the text before their first star.
+    let same = pattern
+        .bytes()
+        .zip(text.bytes())
+        .take_while(|(a, b)| a == b && *a != b'*');
+    let at = same.count();
+    match pattern.as_bytes().get(at) {
+        None => at == text.len(),
+        Some(b'*') => {
+            let mut pieces = pattern.get(at + 1..).unwrap_or_default().split('*');
+            let end = pieces.next_back().unwrap_or_default();
+            let middle = text.get(at..).and_then(|rest| rest.strip_suffix(end));
+            let left = middle.and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)));
+            left.is_some()
+        }
+        Some(_) => false,
     }
 }
 
@@ -205,6 +241,23 @@ mod tests {
             event(),
         );
         assert!(three.check().is_err());
+    }
+
+    #[test]
+    fn maps_and_lists_of_them_match_as_their_json() {
+        let message = AttrValue::Map(vec![Attribute::new("content", "parcel 4711")]);
+        let list = AttrValue::Array(vec!["first".into(), message.clone()]);
+        let tested = |value: &AttrValue, part: &str| {
+            let text = TextMatch::Contains(part.into());
+            [Predicate::Like(text.clone()), Predicate::Unlike(text)]
+                .map(|predicate| predicate.compile().unwrap().holds(&ColumnValue::Attr(value)))
+        };
+        for value in [&message, &list] {
+            assert_eq!(tested(value, r#"{"content":"parcel 47"#), [true, false]);
+            assert_eq!(tested(value, "letter"), [false, true]);
+        }
+        let numbers = AttrValue::Array(vec![1i64.into()]);
+        assert_eq!([tested(&numbers, "1"), tested(&numbers, "2")], [[false; 2]; 2]);
     }
 
     #[test]

@@ -15,11 +15,11 @@
 //! - [`Predicate::Int`] holds for ints and numeric fields, [`Predicate::Number`] for doubles too: an int is then
 //!   converted to the nearest double; a NaN is within no bounds.
 //! - [`Predicate::Compare`] and [`super::Filter::Compare`] are true to types: [`super::Comparison::holds`]. [`Predicate::Like`] and
-//!   [`Predicate::Unlike`] look at texts only, and at texts in lists.
+//!   [`Predicate::Unlike`] look at texts, at texts in lists, and at the JSON of maps and of lists with maps.
 //! - [`Predicate::Field`] looks at [`super::field_text()`], and at the empty text where there is no value (of any event or
 //!   link: where none has the value).
 
-use super::compare::{any_text, every_text};
+use super::compare::{is_like, is_unlike};
 use super::compute::{Cells, any_result};
 use super::text_filter::CompiledTextFilter;
 use super::{
@@ -209,8 +209,8 @@ impl CompiledPredicate {
             Self::Int { min, max } => value.whole().is_some_and(|n| *min <= n && n <= *max),
             Self::Field(text) => text.matches(&value.field_text()),
             Self::Compare(how, wanted) => how.holds(value, &ColumnValue::Attr(wanted)),
-            Self::Like(text) => any_text(value, &|found| text.matches(found)),
-            Self::Unlike(text) => every_text(value, &|found| !text.matches(found)),
+            Self::Like(text) => is_like(value, &|found| text.matches(found)),
+            Self::Unlike(text) => is_unlike(value, &|found| text.matches(found)),
         }
     }
 
@@ -254,6 +254,7 @@ pub fn any_value<'s>(column: &Column, span: &'s Span, test: &mut dyn FnMut(Colum
         Column::Link { field, index } => chosen(&span.links, *index)
             .iter()
             .any(|link| link_field(field, link).is_some_and(&mut *test)),
+        Column::Computed(column) => column.value_of(span).map(ColumnValue::Computed).is_some_and(test),
     }
 }
 

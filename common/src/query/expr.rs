@@ -116,9 +116,29 @@ pub enum Expr<F = Filter> {
     /// nearest. Only for conditions on whole traces
     #[serde(deserialize_with = "depth::bounded")]
     Related(Relation, Box<(F, Expr<F>)>),
+    /// What the expression has where the condition holds; no value elsewhere. Only in plans that have a computed column
+    #[serde(deserialize_with = "depth::bounded")]
+    When(Box<(F, Expr<F>)>),
+    /// What the first case has whose pattern matches the text of the expression and which has a value. Of several texts the first
+    /// counts that finds one. Only in plans that have a computed column
+    #[serde(deserialize_with = "depth::bounded")]
+    ByText(Box<(Expr<F>, Vec<Case<F>>)>),
 }
 
+/// A pattern for a whole text, in which `*` stands for anything, and a value.
+pub type Case<F = Filter> = (Arc<str>, Expr<F>);
+
 impl Expr {
+    /// See [`Self::When`].
+    pub fn when(condition: Filter, value: Self) -> Self {
+        Self::When(Box::new((condition, value)))
+    }
+
+    /// See [`Self::ByText`].
+    pub fn by_text(text: Self, cases: Vec<Case>) -> Self {
+        Self::ByText(Box::new((text, cases)))
+    }
+
     /// An attribute of the span or, where it has none of this key, of its resource.
     pub fn span_or_resource(key: impl Into<Arc<str>>) -> Self {
         let key = key.into();
@@ -136,6 +156,8 @@ impl Expr {
             Self::Arithmetic(_, sides) => sides.0.needs_trace() || sides.1.needs_trace(),
             Self::Holds(filter) => filter.needs_trace(),
             Self::Parent(_) | Self::Trace(_) | Self::Related(..) => true,
+            Self::When(of) => of.0.needs_trace() || of.1.needs_trace(),
+            Self::ByText(of) => of.0.needs_trace() || of.1.iter().any(|(_, case)| case.needs_trace()),
         }
     }
 
@@ -152,9 +174,13 @@ impl Expr {
             }
             Self::Holds(filter) => filter.each_column(visit),
             Self::Parent(inner) => inner.each_column(visit),
-            Self::Related(_, of) => {
+            Self::Related(_, of) | Self::When(of) => {
                 of.0.each_column(visit);
                 of.1.each_column(visit);
+            }
+            Self::ByText(of) => {
+                of.0.each_column(visit);
+                of.1.iter().for_each(|(_, case)| case.each_column(visit));
             }
         }
     }
@@ -205,6 +231,14 @@ impl<F> Expr<F> {
             Self::Parent(inner) => Expr::Parent(Box::new(inner.try_map(change)?)),
             Self::Trace(field) => Expr::Trace(*field),
             Self::Related(how, of) => Expr::Related(*how, Box::new((change(&of.0)?, of.1.try_map(change)?))),
+            Self::When(of) => Expr::When(Box::new((change(&of.0)?, of.1.try_map(change)?))),
+            Self::ByText(of) => {
+                let mut cases = Vec::with_capacity(of.1.len());
+                for (pattern, case) in &of.1 {
+                    cases.push((pattern.clone(), case.try_map(change)?));
+                }
+                Expr::ByText(Box::new((of.0.try_map(change)?, cases)))
+            }
         })
     }
 }

@@ -45,7 +45,7 @@ pub fn attribute_text(value: &AttrValue) -> Cow<'_, str> {
 /// Whether values are shown even where they are zero or empty: attributes and durations.
 pub fn is_always_shown(column: &Column) -> bool {
     match column {
-        Column::Attr { .. } => true,
+        Column::Attr { .. } | Column::Computed(_) => true,
         Column::Event { field, .. } => matches!(field, EventField::Attr(_)),
         Column::Link { field, .. } => matches!(field, LinkField::Attr(_)),
         Column::Field(field) => *field == SpanField::Duration,

@@ -24,9 +24,9 @@ pub enum Predicate {
     Field(TextFilter),
     /// The value compares with this one: [`Comparison::holds`].
     Compare(Comparison, AttrValue),
-    /// A text that matches, or a list with such an item.
+    /// A text that matches, or a list with such an item. A map, and a list with one, is its JSON text as well.
     Like(TextMatch),
-    /// A text that does not match, or a list of nothing but such items.
+    /// A text that does not match, or a list of nothing but such items; a map, or a list with one, that is not [`Self::Like`] it.
     Unlike(TextMatch),
 }
 
@@ -95,6 +95,7 @@ impl Filter {
                 }
                 Self::any(ways)
             }
+            Expr::When(of) if !matches!(predicate, Predicate::Field(_)) => of.0.and(Self::value(of.1, predicate)),
             of => Self::Value(Box::new((of, predicate))),
         }
     }

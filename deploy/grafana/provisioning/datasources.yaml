@@ -57,7 +57,7 @@ datasources:
         query: 'trace_id:"$${__trace.traceId}"'          # VictoriaLogs
         # query: '{service_name="$${__span.tags["service.name"]}"} | trace_id="$${__trace.traceId}"'   # Loki
 
-  # Rates, errors, durations and the service graph by PromQL over the spans themselves, and dashboards/vt-red.json.
+  # Rates, errors, durations and the service graph by PromQL over the spans themselves, and dashboards/vt-red.json and vt-genai.json.
   - name: Spans
     uid: spans
     type: prometheus

@@ -17,19 +17,21 @@ RULES = DEPLOY / "vmalert" / "rules.yaml"
 SECONDS = {"s": 1, "m": 60, "h": 3600}
 
 
-def rules():
-    for group in yaml.safe_load(RULES.read_text())["groups"]:
-        assert group["type"] == "vlogs"
-        interval = int(group["interval"][:-1]) * SECONDS[group["interval"][-1]]
-        for rule in group["rules"]:
-            yield rule, interval
+def rules(name):
+    (group,) = (group for group in yaml.safe_load(RULES.read_text())["groups"] if group["name"] == name)
+    assert group["type"] == "vlogs"
+    interval = int(group["interval"][:-1]) * SECONDS[group["interval"][-1]]
+    for rule in group["rules"]:
+        yield rule, interval
 
 
 def evaluate(rule, interval, addr):
-    """Labels and value of each series. vmalert asks for the rule's last interval, in whole seconds, and then keeps a column's
-    name as a label."""
+    """Labels and value of each series. vmalert asks for the rule's last interval, in whole seconds, unless the query says a
+    time, and then keeps a column's name as a label."""
     end = int(time.time()) + 1
     moments = {"start": end - interval, "end": end, "time": end}
+    if "_time:" in rule["expr"]:
+        moments = {"time": end}
     arguments = {name: datetime.datetime.fromtimestamp(at, datetime.UTC).isoformat() for name, at in moments.items()}
     status, body = get(addr, "/select/logsql/stats_query?" + urllib.parse.urlencode({"query": rule["expr"], **arguments}))
     assert status == 200, (rule, body)
@@ -44,7 +46,7 @@ def test_each_rule_gives_one_series_for_each_service(single):
         status, body = get(single.addr, "/v1/traces", spans(5000, 80, service, error_every), "application/json")
         assert status == 200, body
     values = {}
-    for rule, interval in rules():
+    for rule, interval in rules("spans"):
         found = [
             (labels, value) for labels, value in evaluate(rule, interval, single.addr) if labels["service"] in ("failing", "fine")
         ]

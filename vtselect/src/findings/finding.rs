@@ -99,6 +99,6 @@ pub(super) fn may_be_cause(column: &Column) -> bool {
     match column {
         Column::Attr { key, .. } => *column != Column::service() && !EFFECTS.contains(&&**key),
         Column::Field(field) => *field == SpanField::ScopeVersion,
-        Column::Event { .. } | Column::Link { .. } => false,
+        Column::Event { .. } | Column::Link { .. } | Column::Computed(_) => false,
     }
 }

@@ -38,6 +38,7 @@ pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     node.service
         .set_cross_origin(config.select.cross_origin(has_users, &config.http_cors_origins));
     let apis = query_apis(&config.select, source, Arc::new(pool), tenants.map(Quotas::new))
+        .with_prices()?
         .with_erasure(Erasers::Cluster(node.view()))
         .with_page(Program::of(&node.service, Storage::Cluster(node.view())))?;
     apis.write_metrics(Some(node.view()))?;

@@ -146,7 +146,7 @@ impl Selection {
         let plan = Plan {
             tenant,
             range: self.windows.range(),
-            filter: self.filter(&labels),
+            filter: self.filter(&labels).and(self.spans()),
             shape,
         };
         Ok(Prepared {
@@ -156,6 +156,22 @@ impl Selection {
             labels,
             part_keys,
         })
+    }
+
+    /// The spans that the metric is of.
+    fn spans(&self) -> Filter {
+        match self.metric.of {
+            Family::GenAi(spans) => spans.filter(),
+            _ => Filter::All,
+        }
+    }
+
+    /// The column whose numbers are added up, or put into buckets.
+    fn measured(&self) -> Column {
+        match self.metric.of {
+            Family::GenAi(spans) => spans.measured(),
+            _ => Column::Field(SpanField::Duration),
+        }
     }
 
     /// What surely holds for the spans: then fewer are read.
@@ -216,13 +232,13 @@ impl Selection {
             }
             (Number::Sum(unit), _) => vec![CallFunction::Time(unit.side)],
             (Number::Failures, _) => vec![CallFunction::Failed],
-            (Number::Count | Number::One, _) => vec![CallFunction::Calls],
+            (Number::Count | Number::One | Number::Total { .. }, _) => vec![CallFunction::Calls],
         }
     }
 
     /// What is computed of spans. The last function counts them, but where quantiles are wanted.
     fn span_functions(&self) -> Vec<Function> {
-        let duration = || Column::Field(SpanField::Duration);
+        let measured = self.measured();
         let function = |kind, columns| Function {
             kind,
             columns,
@@ -231,23 +247,17 @@ impl Selection {
         let count = || function(FunctionKind::Count, Vec::new());
         match (self.metric.number, self.scale) {
             (Number::Buckets(_), Scale::Quantile(share)) => {
-                vec![function(FunctionKind::Quantile { at: vec![share] }, vec![duration()])]
+                vec![function(FunctionKind::Quantile { at: vec![share] }, vec![measured])]
             }
             (Number::Buckets(unit), _) => {
                 let within = |(_, nanos): &(&str, u64)| Function {
-                    condition: Some(Filter::Test(
-                        duration(),
-                        Predicate::Int {
-                            min: 0,
-                            max: (*nanos).into(),
-                        },
-                    )),
+                    condition: Some(at_most(measured.clone(), *nanos)),
                     ..count()
                 };
                 let buckets = unit.buckets.iter().map(within);
                 buckets.chain([count()]).collect()
             }
-            (Number::Sum(_), _) => vec![function(FunctionKind::Sum, vec![duration()]), count()],
+            (Number::Sum(_) | Number::Total { .. }, _) => vec![function(FunctionKind::Sum, vec![measured]), count()],
             (Number::Count | Number::Failures | Number::One, _) => vec![count()],
         }
     }
@@ -259,6 +269,21 @@ impl Selection {
             _ => None,
         }
     }
+}
+
+/// The spans whose time is so many nanoseconds at most. Computed times need not be whole numbers.
+fn at_most(time: Column, nanos: u64) -> Filter {
+    let within = match time {
+        Column::Computed(_) => Predicate::Number {
+            min: 0.0,
+            max: nanos as f64,
+        },
+        _ => Predicate::Int {
+            min: 0,
+            max: nanos.into(),
+        },
+    };
+    Filter::Test(time, within)
 }
 
 /// What Grafana's service graph asks of each edge, in several queries at a time.

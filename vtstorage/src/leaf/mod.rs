@@ -8,7 +8,6 @@
 mod aggregate;
 mod calls;
 mod catalogue;
-mod cells;
 mod columns;
 mod copies;
 mod execute;

@@ -7,6 +7,7 @@
 //! | `link:link_attr:K:I`, `link:link_trace_id:I`, … | the link at index `I` |
 //! | the same without `:I` | any event or link; only filters can ask for that |
 //! | `trace_id`, `name`, `duration`, … | the span's own field |
+//! | `genai:model`, `genai:cost`, … | a computed column: see [`crate::genai::Field`] |
 //! | `_time` | the start of the span |
 //! | `_stream`, `_stream_id` | the service and the name of the span |
 //! | `_msg` | always `-` |
@@ -15,6 +16,7 @@
 
 mod field;
 mod flatten;
+mod genai;
 mod line_names;
 mod meant;
 mod names;
@@ -27,6 +29,7 @@ mod typed;
 mod values;
 
 pub use field::Field;
+pub use genai::{add_genai_fields, no_genai_field};
 pub use meant::{attribute, meant};
 pub use names::{column_name, column_rank};
 pub use span_lines::SpanLines;

@@ -1,6 +1,7 @@
 //! Names of columns, both ways.
 
 use super::{MESSAGE, STREAM, STREAM_ID, TIME};
+use crate::genai;
 use common::query::{AttrLevel, Column, EventField, LinkField, SpanField};
 
 pub(super) const RESOURCE: &str = "resource_attr:";
@@ -57,6 +58,9 @@ pub(super) fn parse_column(name: &str) -> Option<Column> {
             return Some(Column::Attr { level, key });
         }
     }
+    if name.starts_with(genai::PREFIX) {
+        return genai::Field::named(name).map(genai::Field::column);
+    }
     if let Some(rest) = name.strip_prefix(EVENT) {
         let (rest, index) = split_index(rest);
         let field = match rest.strip_prefix(EVENT_ATTR) {
@@ -99,6 +103,7 @@ pub fn column_name(column: &Column) -> String {
         Column::Attr { level, key } => format!("{}{key}", level_prefix(*level)),
         Column::Event { field, index } => with_index(&event_name(field), *index),
         Column::Link { field, index } => with_index(&link_name(field), *index),
+        Column::Computed(column) => column.name().to_owned(),
     }
 }
 

@@ -4,6 +4,8 @@ use super::super::ast::FieldPattern;
 use super::super::value::{is_number_prefix, parse_length, parse_number_or_unit, parse_uint};
 use super::Result;
 use super::cursor::{Cursor, PART_END};
+use super::lexer::TokenKind;
+use crate::genai;
 
 /// The name that "" stands for.
 pub(super) use super::super::ast::MESSAGE;
@@ -32,6 +34,19 @@ pub(super) fn name(c: &mut Cursor<'_>) -> Result<String> {
         ));
     }
     Ok(pattern.as_str().to_owned())
+}
+
+/// A name that was read up to a colon, with its rest if it is such as `genai:model`: these need no quotes.
+pub(super) fn in_full(c: &mut Cursor<'_>, name: String) -> String {
+    let [colon, rest, ..] = c.joined(0) else { return name };
+    let is_word = rest.kind == TokenKind::Word && rest.raw.starts_with(char::is_alphabetic);
+    if !is_word || genai::PREFIX.strip_prefix(name.as_str()) != Some(colon.raw) {
+        return name;
+    }
+    let whole = format!("{}{}", genai::PREFIX, rest.raw);
+    c.advance();
+    c.advance();
+    whole
 }
 
 /// A name, in parentheses or not.

@@ -2,6 +2,7 @@
 
 use super::super::ast::{FieldTest, Filter};
 use super::cursor::{Cursor, NAME_END, PHRASE_END};
+use super::fields::in_full;
 use super::lexer::TokenKind;
 use super::row_kind::RowKind;
 use super::typo::{Typo, bytes_of};
@@ -171,7 +172,9 @@ fn phrase_end(field: Option<&str>) -> &'static [&'static str] {
 
 fn after_phrase(c: &mut Cursor<'_>, text: String, field: Option<&str>) -> Result<Filter> {
     if field.is_none() && c.is(":") {
-        return after_field(c, &text);
+        let has_test = matches!(c.joined(0), [_, _, colon, ..] if colon.raw == ":");
+        let field = if has_test { in_full(c, text) } else { text };
+        return after_field(c, &field);
     }
     if !c.is("*") || c.token().spaced {
         return Ok(Filter::field(field, FieldTest::Phrase(text)));

@@ -3,7 +3,7 @@
 //! may have typed the query.
 
 use super::super::ast::{StreamMatch, StreamTest};
-use super::super::fields::{Field, Stream, attribute, is_of_http, meant};
+use super::super::fields::{Field, Stream, attribute, is_of_http, meant, no_genai_field};
 use super::super::quote::{InQuotes, Quoted};
 use super::super::value::parse_quantity;
 use super::cursor::{Cursor, Mark, VALUE_END};
@@ -14,7 +14,7 @@ use super::signs::{canonical, is_sign, split_sign, text};
 use super::typo::{Typo, bytes_of};
 
 /// Attributes' names begin with one of them and a colon.
-const LEVELS: [&str; 5] = ["resource_attr", "scope_attr", "span_attr", "event", "link"];
+const LEVELS: [&str; 6] = ["resource_attr", "scope_attr", "span_attr", "event", "link", "genai"];
 const INNER_LEVELS: [&str; 2] = ["event_attr", "link_attr"];
 /// Pipes of other languages and of shells, and what does the same here.
 const OTHER_PIPES: [(&str, &str); 18] = [
@@ -236,6 +236,9 @@ pub(super) fn after_field(c: &Cursor<'_>, name: &str) -> Option<Typo> {
     }
     if LEVELS.contains(&name) {
         return after_level(c, name);
+    }
+    if let Some(reason) = no_genai_field(name) {
+        return Some(reason.into());
     }
     let field = Quoted(&meant(name)?).to_string();
     let reason = format!(

@@ -4,7 +4,7 @@
 use super::super::ast::pipes::MathExpr;
 use super::super::ast::{FieldPattern, Pipe};
 use super::super::exec::stats::function;
-use super::super::fields::{Field, meant};
+use super::super::fields::{Field, meant, no_genai_field};
 use super::super::quote::Quoted;
 use super::cursor::{Cursor, Mark};
 
@@ -43,6 +43,9 @@ impl RowFields {
 
 /// Why a name is none of a field of spans; `None` where it may be one.
 fn no_field(name: &str) -> Option<String> {
+    if let Some(reason) = no_genai_field(name) {
+        return Some(reason);
+    }
     let reason = format!("expected a field of spans, found '{name}'");
     match meant(name) {
         Some(field) => Some(format!("{reason}; write {}", Quoted(&field))),

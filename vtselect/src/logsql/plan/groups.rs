@@ -1,5 +1,6 @@
 //! `stats` and counts of values as aggregates of storage, and what is made of the answer.
 
+use crate::genai;
 use common::query::scalar::{Bucket, BucketSize};
 use common::query::states::{End, Pick, State, StateList};
 use common::query::{AggregateQuery, Column, Function, FunctionKind, GroupKey, Groups, SpanField};
@@ -339,6 +340,9 @@ fn pushed(func: &StatsFunc) -> Option<(FunctionKind, Vec<Column>)> {
 /// Whether a whole span shows what is asked for under the same name.
 fn has_a_field_of(pattern: &FieldPattern) -> bool {
     let name = pattern.as_str();
+    if name.starts_with(genai::PREFIX) {
+        return false;
+    }
     pattern.prefix().is_some()
         || match Field::of(name) {
             Field::Column(column) => column_name(&column) == name,
@@ -350,6 +354,8 @@ fn has_a_field_of(pattern: &FieldPattern) -> bool {
 /// The span where a field is least or greatest, by the function that reads this field first.
 fn picked(end: End, source: &str) -> Option<(FunctionKind, Vec<Column>)> {
     let column = match Field::of(source) {
+        // The row of a picked span does not have it.
+        Field::Column(Column::Computed(_)) => return None,
         Field::Column(column) if column_name(&column) == source => column,
         Field::Time => start(),
         _ => return None,

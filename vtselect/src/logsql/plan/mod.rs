@@ -18,6 +18,7 @@ pub use needed::{Needed, needed};
 pub use order::order;
 pub use time_offset::at_time_offset;
 
+use crate::genai;
 use common::ids::TenantId;
 use common::query::{Plan, Projection, RowsQuery, Shape};
 
@@ -40,6 +41,13 @@ impl Planned<'_> {
     pub fn is_of_whole_spans(&self) -> bool {
         let whole = matches!(&self.source, Source::Rows(layout) if layout.projection() == Projection::Spans);
         whole && self.residual.is_none() && self.pipes.is_empty()
+    }
+
+    /// Whether what is left to be done may read a field of GenAI spans. The text tells, as many pipes do not say which fields they read.
+    pub fn reads_genai_fields(&self) -> bool {
+        let pipes = self.pipes.iter().map(Pipe::to_string);
+        let mut texts = pipes.chain(self.residual.as_ref().map(Filter::to_string));
+        texts.any(|text| text.contains(genai::PREFIX))
     }
 }
 

@@ -37,7 +37,7 @@ fn of_column_name(column: &Column) -> usize {
             field: LinkField::Attr(key),
             ..
         } => 80 + key.len(),
-        Column::Field(_) | Column::Event { .. } | Column::Link { .. } => 64,
+        Column::Field(_) | Column::Event { .. } | Column::Link { .. } | Column::Computed(_) => 64,
     }
 }
 

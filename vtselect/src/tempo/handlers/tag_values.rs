@@ -267,6 +267,7 @@ fn columns(attribute: &Attribute) -> Vec<(Column, Filter)> {
             Intrinsic::EventName => event(EventField::Name),
             Intrinsic::RootName => root(Column::Field(SpanField::Name)),
             Intrinsic::RootService => root(Column::service()),
+            Intrinsic::GenAi(field) if !field.is_number() => all(field.column()),
             _ => Vec::new(),
         },
     }

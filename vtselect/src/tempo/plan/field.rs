@@ -212,5 +212,6 @@ fn intrinsic_value(intrinsic: Intrinsic) -> Expr {
         }
         Intrinsic::LinkTraceId => link(LinkField::TraceId),
         Intrinsic::LinkSpanId => link(LinkField::SpanId),
+        Intrinsic::GenAi(field) => field.in_trace(),
     }
 }

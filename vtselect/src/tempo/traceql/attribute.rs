@@ -1,6 +1,7 @@
 //! What queries ask of spans: attributes by scope, and intrinsic fields by their names.
 
 use super::types::Type;
+use crate::genai;
 use std::sync::Arc;
 
 /// Something that a span, or its parent, may have.
@@ -54,6 +55,7 @@ pub enum Intrinsic {
     LinkSpanId,
     InstrumentationName,
     InstrumentationVersion,
+    GenAi(genai::Field),
 }
 
 /// All names, sorted. Some fields have two.
@@ -88,6 +90,12 @@ const INTRINSICS: [(&str, Intrinsic); 29] = [
     ("trace:rootService", Intrinsic::RootService),
     ("traceDuration", Intrinsic::TraceDuration),
 ];
+
+/// All names: those of Tempo, and the fields of GenAI spans.
+fn intrinsics() -> impl Iterator<Item = (&'static str, Intrinsic)> {
+    let of_genai = genai::Field::ALL.map(|field| (field.name(), Intrinsic::GenAi(field)));
+    INTRINSICS.into_iter().chain(of_genai)
+}
 
 impl Attribute {
     /// An attribute of the span or its resource.
@@ -146,8 +154,8 @@ impl From<Name> for Attribute {
 
 impl Name {
     pub(super) fn intrinsic(word: &str) -> Option<Self> {
-        let (text, intrinsic) = INTRINSICS.iter().find(|(text, _)| *text == word)?;
-        Some(Self::Intrinsic(*intrinsic, text))
+        let (text, intrinsic) = intrinsics().find(|(text, _)| *text == word)?;
+        Some(Self::Intrinsic(intrinsic, text))
     }
 }
 
@@ -191,7 +199,7 @@ impl Intrinsic {
 
     /// All names with this in front of a colon.
     pub(super) fn of_scope(scope: &str) -> impl Iterator<Item = &'static str> {
-        let names = INTRINSICS.iter().map(|(text, _)| *text);
+        let names = intrinsics().map(|(text, _)| text);
         names.filter(move |name| name.split_once(':').is_some_and(|(known, _)| known == scope))
     }
 
@@ -201,6 +209,7 @@ impl Intrinsic {
             Self::Status => Type::Status,
             Self::Kind => Type::Kind,
             Self::NestedSetLeft | Self::NestedSetRight | Self::NestedSetParent | Self::ChildCount => Type::Number,
+            Self::GenAi(field) if field.is_number() => Type::Number,
             _ => Type::Text,
         }
     }
@@ -216,6 +225,7 @@ impl Intrinsic {
                 | Self::EventTime
                 | Self::LinkTraceId
                 | Self::LinkSpanId
+                | Self::GenAi(_)
         )
     }
 }

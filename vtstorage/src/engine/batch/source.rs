@@ -5,7 +5,7 @@ use super::gather::Gather;
 use super::keyed::{self, Keyed, cell_of, low32};
 use super::{CellColumn, Origin, SpanBatch, SpanRow, Text, read_attributes};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, Texts, TraceRuns, Values};
+use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, Texts, TraceRuns, Values, load_computed};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::otlp::view::{GroupView, OriginView, ValueView};
 use common::otlp::wire::WireError;
@@ -304,7 +304,7 @@ impl RowSource for BatchRows<'_> {
 }
 
 impl BatchRows<'_> {
-    fn column(&self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn column(&mut self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
         match column {
             Column::Field(field) => self.span_field(*field, want),
             Column::Attr {
@@ -316,6 +316,7 @@ impl BatchRows<'_> {
             }
             Column::Event { field, index } => self.event_column(field, *index, want),
             Column::Link { field, index } => self.link_column(field, *index, want),
+            Column::Computed(column) => load_computed(self, column, want),
         }
     }
 

@@ -1,10 +1,14 @@
 //! How queries see rows: a block and a head batch give columns in one form, so that filters and aggregates are written
 //! once.
 
+mod cells;
+mod computed;
 mod row_set;
 mod superseded;
 mod texts;
 
+pub use cells::{LoadedColumns, LoadedRow, is_text_of_every_span};
+pub use computed::load_computed;
 pub use row_set::{RankedRows, RowSet};
 pub use superseded::{Revision, SupersededRows};
 pub use texts::Texts;

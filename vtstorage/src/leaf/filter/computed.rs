@@ -1,8 +1,7 @@
 //! Conditions over several columns at once: they are loaded, and looked at row by row.
 
 use crate::engine::error::StorageError;
-use crate::engine::rows::{RowSet, RowSource};
-use crate::leaf::cells::LoadedColumns;
+use crate::engine::rows::{LoadedColumns, RowSet, RowSource};
 use common::contract::QueryError;
 use common::query::eval::{CompiledFilter, matches};
 use common::query::{Column, Filter};

@@ -29,6 +29,7 @@ pub(super) fn of_test(column: &Column, test: &ValueTest) -> Cost {
             level: AttrLevel::Span, ..
         } => 24,
         Column::Event { .. } | Column::Link { .. } => 40,
+        Column::Computed(_) => 60,
     };
     column + of_value(test)
 }

@@ -4,7 +4,7 @@ use super::text::TextTest;
 use super::value::IntTest;
 use common::contract::QueryError;
 use common::query::eval::ColumnValue;
-use common::query::{Comparison, TextMatch};
+use common::query::{Comparison, TextMatch, is_like, is_unlike};
 use common::value::AttrValue;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -57,23 +57,11 @@ impl TypedTest {
     pub(super) fn value(&self, value: &AttrValue) -> bool {
         match self {
             Self::Compare(how, wanted) => how.holds(&ColumnValue::Attr(value), &ColumnValue::Attr(wanted)),
-            Self::Text { .. } => match value {
-                AttrValue::Str(text) => self.text(text.as_bytes()),
-                AttrValue::Array(items) => {
-                    let mut items = items.iter();
-                    let holds = |item: &AttrValue| item.as_str().is_some_and(|text| self.text(text.as_bytes()));
-                    match self.is_negated() {
-                        true => items.all(holds),
-                        false => items.any(holds),
-                    }
-                }
-                _ => false,
-            },
+            Self::Text { test, wanted } => {
+                let holds = if *wanted { is_like } else { is_unlike };
+                holds(&ColumnValue::Attr(value), &|text| test.matches(text.as_bytes()))
+            }
         }
-    }
-
-    fn is_negated(&self) -> bool {
-        matches!(self, Self::Text { wanted: false, .. })
     }
 
     /// The only texts that it can hold for, alone or in a list, where they are finitely many.

@@ -2,8 +2,7 @@
 
 use super::PreparedProgram;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
-use crate::leaf::cells::LoadedColumns;
+use crate::engine::rows::{Loaded, LoadedColumns, LoadedRows, RowSet, RowSource, Values};
 use crate::leaf::query::Query;
 use common::ids::SpanId;
 use common::query::traces::{SpanNode, SpanTable};

@@ -42,6 +42,21 @@ pub(crate) fn single_column() -> BoxedStrategy<Column> {
 }
 
 fn column() -> BoxedStrategy<Column> {
+    prop_oneof![12 => stored_column(), 1 => computed_column()].boxed()
+}
+
+/// Of two stored columns and a computed one.
+fn computed_column() -> impl Strategy<Value = Column> {
+    use common::query::{ComputedColumn, Expr};
+    let computed = |expr: Expr| Column::Computed(ComputedColumn::new(format!("{expr:?}"), expr));
+    (stored_column(), stored_column(), key()).prop_map(move |(condition, other, key)| {
+        let inner = computed(Column::span(key).into());
+        let inner = Expr::when(Filter::Test(condition, Predicate::Exists), inner.into());
+        computed(Expr::First(vec![inner, other.into()]))
+    })
+}
+
+fn stored_column() -> BoxedStrategy<Column> {
     let level = select(vec![
         AttrLevel::Resource,
         AttrLevel::Scope,

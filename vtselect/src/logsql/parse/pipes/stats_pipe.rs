@@ -8,7 +8,7 @@ use super::super::super::quote::Quoted;
 use super::super::super::value::{Bucket, BucketSize, parse_duration, parse_int, parse_quantity};
 use super::super::Result;
 use super::super::cursor::{Cursor, NAME_END};
-use super::super::fields::{MESSAGE, in_parens, name};
+use super::super::fields::{MESSAGE, in_full, in_parens, name};
 use super::super::filter::condition;
 use super::super::stats::function;
 use super::{Shape, visit_condition, write_by, write_condition};
@@ -142,7 +142,11 @@ fn call(c: &mut Cursor<'_>) -> Result<StatsCall> {
 /// `field`, `field:1h`, `field:/24`, `field:1h offset -5m`.
 fn group_by(c: &mut Cursor<'_>) -> Result<GroupBy> {
     let field = c.compound("a field", NAME_END)?;
-    let field = if field.is_empty() { MESSAGE.to_owned() } else { field };
+    let field = if field.is_empty() {
+        MESSAGE.to_owned()
+    } else {
+        in_full(c, field)
+    };
     if !c.eat(":") {
         return Ok(GroupBy::field(field));
     }

@@ -1,7 +1,7 @@
 //! The values of single rows in columns that were loaded for many.
 
+use super::{Loaded, LoadedRows, RowSet, RowSource, Values};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
 use common::query::eval::ColumnValue;
 use common::query::{Cells, Column, SpanField, is_always_shown};
 use common::value::AttrValue;
@@ -9,33 +9,53 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 /// Some columns of a source.
-pub(super) struct LoadedColumns(Vec<(Column, Option<Loaded>)>);
+pub struct LoadedColumns(Vec<(Column, Option<Loaded>)>);
 
 impl LoadedColumns {
     /// Loads `columns` for the rows of `want`.
-    pub(super) fn load(source: &mut dyn RowSource, columns: &[Column], want: &RowSet) -> Result<Self, StorageError> {
-        let mut loaded = Vec::with_capacity(columns.len());
+    pub fn load(source: &mut dyn RowSource, columns: &[Column], want: &RowSet) -> Result<Self, StorageError> {
+        let mut loaded = Self(Vec::with_capacity(columns.len()));
+        loaded.load_more(source, columns, want)?;
+        Ok(loaded)
+    }
+
+    pub(super) fn load_more(
+        &mut self,
+        source: &mut dyn RowSource,
+        columns: &[Column],
+        want: &RowSet,
+    ) -> Result<(), StorageError> {
         for column in columns {
-            loaded.push((column.clone(), source.load(column, want)?));
+            self.0.push((column.clone(), source.load(column, want)?));
         }
-        Ok(Self(loaded))
+        Ok(())
+    }
+
+    /// Forgets the columns without values, and says which of the source's `rows` have one.
+    pub(super) fn keep_present(&mut self, rows: u32) -> RowSet {
+        self.0.retain(|(_, loaded)| loaded.is_some());
+        let mut present = RowSet::empty(rows);
+        for Loaded { rows, values } in self.0.iter().filter_map(|(_, loaded)| loaded.as_ref()) {
+            rows.row_numbers(values.len()).for_each(|row| present.insert(row));
+        }
+        present
     }
 
     /// A row as expressions read it.
-    pub(super) fn row(&self, row: u32) -> LoadedRow<'_> {
+    pub fn row(&self, row: u32) -> LoadedRow<'_> {
         LoadedRow { columns: self, row }
     }
 }
 
 /// One row of [`LoadedColumns`]. It has no value in other columns.
-pub(super) struct LoadedRow<'l> {
+pub struct LoadedRow<'l> {
     columns: &'l LoadedColumns,
     row: u32,
 }
 
 impl LoadedRow<'_> {
     /// The row's first value in a column, as an attribute would have it.
-    pub(super) fn first(&self, column: &Column) -> Option<AttrValue> {
+    pub fn first(&self, column: &Column) -> Option<AttrValue> {
         let mut first = None;
         self.any_cell(column, &mut |value| {
             first = Some(value.to_value());
@@ -45,7 +65,7 @@ impl LoadedRow<'_> {
     }
 
     /// What stands for that value in the column with this number: rows with the same code have the same value.
-    pub(super) fn code(&self, column: usize) -> Option<u64> {
+    pub fn code(&self, column: usize) -> Option<u64> {
         let loaded = self.columns.0.get(column)?.1.as_ref()?;
         let place = places(loaded, self.row).next()?;
         match &loaded.values {
@@ -74,7 +94,7 @@ impl Cells for LoadedRow<'_> {
 }
 
 /// Whether each span has a text there, which sources leave out where it is empty.
-pub(super) fn is_text_of_every_span(column: &Column) -> bool {
+pub fn is_text_of_every_span(column: &Column) -> bool {
     matches!(
         column,
         Column::Field(

@@ -1,0 +1,269 @@
+//! Tokens and costs in a real cluster: all query languages give the same numbers for all dialects, at the prices of the moment.
+
+use crate::flag;
+use crate::other_protocols::until;
+use common::ids::{SpanId, TraceId};
+use common::span::{Resource, Span, StatusCode};
+use common::time::UnixNanos;
+use common::value::{AttrValue, Attribute};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs;
+use tests::cluster::Layout;
+use tests::contract_suite::encode;
+use tests::process::{Options, Server};
+
+const PRICES: &str = "[[model]]\nmatch = 'large*'\ninput = 2.5\ncache_read = 0.25\ncache_write = 3.125\noutput = 10\n";
+
+const SERVICE: &str = "resource_attr:service.name";
+
+/// Of 5 fresh tokens, 1200 from the cache, 130 into it, and 40 answered.
+const COST: f64 = 0.001_118_75;
+
+/// Service, and the attributes of its call of a model and of its call of a tool.
+const RUNS: [(&str, &str, &str); 4] = [
+    (
+        "otel",
+        "gen_ai.operation.name=chat gen_ai.request.model=large gen_ai.usage.input_tokens=1335 gen_ai.usage.output_tokens=40 \
+         gen_ai.usage.cache_read.input_tokens=1200 gen_ai.usage.cache_write.input_tokens=130 gen_ai.response.time_to_first_chunk=0.25",
+        "gen_ai.operation.name=execute_tool gen_ai.tool.name=find",
+    ),
+    (
+        "traceloop",
+        "llm.request.type=chat gen_ai.response.model=large gen_ai.usage.prompt_tokens=1335 gen_ai.usage.completion_tokens=40 \
+         gen_ai.usage.cache_read_input_tokens=1200 gen_ai.usage.cache_creation_input_tokens=130",
+        "traceloop.span.kind=tool traceloop.entity.name=find",
+    ),
+    (
+        "openinference",
+        "openinference.span.kind=LLM llm.model_name=large llm.token_count.prompt=1335 llm.token_count.completion=40 \
+         llm.token_count.prompt_details.cache_read=1200 llm.token_count.prompt_details.cache_write=130",
+        "openinference.span.kind=TOOL tool.name=find",
+    ),
+    (
+        "unpriced",
+        "gen_ai.operation.name=chat gen_ai.request.model=small gen_ai.usage.input_tokens=3",
+        "gen_ai.operation.name=execute_tool gen_ai.tool.name=find",
+    ),
+];
+
+/// A trace for each run: an agent that repeats the tokens, a call of a model, and a tool that fails.
+fn spans() -> Vec<Span> {
+    let start = UnixNanos::now().0 - 600_000_000_000;
+    let mut spans = Vec::new();
+    for (trace, (service, call, tool)) in (1u8..).zip(RUNS) {
+        let span = |id: u8, pairs: &str| Span {
+            trace_id: TraceId([trace; 16]),
+            span_id: SpanId([id; 8]),
+            parent_span_id: (id > 1).then_some(SpanId([1; 8])),
+            start: UnixNanos(start),
+            end: UnixNanos(start + 1_000_000_000),
+            attributes: pairs.split_whitespace().map(attribute).collect(),
+            resource: Resource {
+                attributes: vec![Attribute::new("service.name", service)],
+                ..Resource::default()
+            }
+            .into(),
+            ..Span::default()
+        };
+        let agent = format!(
+            "gen_ai.operation.name=invoke_agent gen_ai.usage.input_tokens=1335 gen_ai.conversation.id=of-{service}"
+        );
+        let (mut call, mut tool) = (span(2, call), span(3, tool));
+        let message = AttrValue::Map(vec![Attribute::new("content", format!("parcel of {service}"))]);
+        let messages = Attribute::new("gen_ai.input.messages", AttrValue::Array(vec![message]));
+        call.attributes.push(messages);
+        tool.status_code = StatusCode::ERROR;
+        spans.extend([span(1, &agent), call, tool]);
+    }
+    spans
+}
+
+fn attribute(pair: &str) -> Attribute {
+    let (key, text) = pair.split_once('=').unwrap();
+    let number = text.parse().map(AttrValue::Int).or(text.parse().map(AttrValue::Double));
+    Attribute::new(key, number.unwrap_or_else(|_| text.into()))
+}
+
+/// Numbers by service, rounded to twelve places.
+type Numbers = BTreeMap<String, String>;
+
+fn numbers<'s>(found: impl IntoIterator<Item = (&'s str, f64)>) -> Numbers {
+    let found = found.into_iter().filter(|(_, number)| !number.is_nan());
+    found
+        .map(|(service, number)| (service.to_owned(), format!("{number:.12}")))
+        .collect()
+}
+
+fn ask(server: &Server, path: &str, key: &str, query: &str) -> (u16, String) {
+    let mut arguments = url::form_urlencoded::Serializer::new(String::new());
+    let now = UnixNanos::now().0 / 1_000_000_000;
+    arguments.append_pair(key, query);
+    arguments.append_pair("start", &(now - 3600).to_string());
+    arguments.append_pair("end", &now.to_string());
+    server.get(&format!("/select/{path}?{}", arguments.finish()))
+}
+
+fn answer(server: &Server, path: &str, key: &str, query: &str) -> Vec<Value> {
+    let (status, text) = ask(server, path, key, query);
+    assert_eq!(status, 200, "{query}: {text}");
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn number(text: &Value) -> f64 {
+    text.as_str().map_or(f64::NAN, |text| text.parse().unwrap())
+}
+
+fn traceql(server: &Server, query: &str) -> Numbers {
+    let query = format!("{query} by (resource.service.name)");
+    let answer = answer(server, "tempo/api/metrics/query", "q", &query);
+    let series = answer[0]["series"].as_array().into_iter().flatten();
+    numbers(series.map(|series| {
+        let service = series["labels"][0]["value"]["stringValue"].as_str().unwrap();
+        (service, series["value"].as_f64().unwrap_or_default())
+    }))
+}
+
+/// Of rows that have the number as `n`.
+fn logsql(server: &Server, query: &str) -> Numbers {
+    let rows = answer(server, "logsql/query", "query", query);
+    let rows = rows.iter();
+    numbers(rows.map(|row| (row[SERVICE].as_str().unwrap(), number(&row["n"]))))
+}
+
+fn stats(server: &Server, function: &str) -> Numbers {
+    logsql(server, &format!("* | stats by ({SERVICE:?}) {function} n"))
+}
+
+fn promql(server: &Server, query: &str) -> Numbers {
+    let answer = answer(server, "prometheus/api/v1/query", "query", query);
+    let series = answer[0]["data"]["result"].as_array().unwrap().iter();
+    numbers(series.map(|series| {
+        (
+            series["metric"]["service"].as_str().unwrap(),
+            number(&series["value"][1]),
+        )
+    }))
+}
+
+fn increase(server: &Server, selector: &str) -> Numbers {
+    promql(server, &format!("sum by (service) (increase({selector}[1h]))"))
+}
+
+/// The same number for the three dialects, and another or none for the model without a price.
+fn expected(each: f64, unpriced: f64) -> Numbers {
+    numbers(RUNS.map(|(service, ..)| (service, if service == "unpriced" { unpriced } else { each })))
+}
+
+fn all_give(server: &Server, field: &str, metric: &str, expected: &Numbers) {
+    assert_eq!(
+        traceql(server, &format!("{{ }} | sum_over_time({field})")),
+        *expected,
+        "{field}"
+    );
+    let of_traces = format!("{{ genai:kind = \"agent\" }} > {{ }} | sum_over_time({field})");
+    assert_eq!(traceql(server, &of_traces), *expected, "{field}");
+    assert_eq!(stats(server, &format!("sum({field})")), *expected, "{field}");
+    let of_columns = format!("{field}:* | rename {field} n | fields {SERVICE}, n");
+    assert_eq!(logsql(server, &of_columns), *expected, "{field}");
+    assert_eq!(
+        logsql(server, &format!("{field}:>0 | copy {field} n")),
+        *expected,
+        "{field}"
+    );
+    assert_eq!(increase(server, metric), *expected, "{metric}");
+}
+
+fn all_agree(server: &Server) {
+    let tokens = |of: &str| format!("gen_ai_client_inference_usage_{of}_tokens_total");
+    all_give(server, "genai:input_tokens", &tokens("input"), &expected(1335.0, 3.0));
+    all_give(
+        server,
+        "genai:cached_tokens",
+        &tokens("cache_read_input"),
+        &expected(1200.0, f64::NAN),
+    );
+    let cost = "traces_genai_cost_total{currency='USD', gen_ai_request_model='large'}";
+    all_give(server, "genai:cost", cost, &expected(COST, f64::NAN));
+    assert_eq!(
+        increase(server, "traces_genai_unpriced_calls_total"),
+        expected(f64::NAN, 1.0)
+    );
+
+    let failed = [
+        traceql(
+            server,
+            "{ genai:tool = \"find\" && genai:error_type != nil } | count_over_time()",
+        ),
+        stats(server, "count() if (genai:tool:=find genai:error_type:*)"),
+        increase(
+            server,
+            "gen_ai_execute_tool_duration_seconds_count{gen_ai_tool_name='find', error_type!=''}",
+        ),
+    ];
+    assert_eq!(failed, [(); 3].map(|()| expected(1.0, 1.0)));
+
+    let by_model =
+        format!("genai:kind:=model | stats by ({SERVICE:?}, genai:model) count() n | filter genai:model:=large");
+    assert_eq!(logsql(server, &by_model), expected(1.0, f64::NAN));
+
+    let of_otel = |number| numbers([("otel", number)]);
+    let buckets = "gen_ai_client_inference_time_to_first_chunk_seconds_bucket";
+    let median = format!("histogram_quantile(0.5, sum by (service, le) (rate({buckets}[1h])))");
+    assert_eq!(promql(server, &median), of_otel(0.25));
+    assert_eq!(increase(server, &format!("{buckets}{{le=~'0.16|0.32'}}")), of_otel(1.0));
+    let of_conversation = "{ genai:conversation = \"of-otel\" } | sum_over_time(genai:cost)";
+    assert_eq!(traceql(server, of_conversation), of_otel(COST));
+    let by_message = "{ span.gen_ai.input.messages =~ \".*parcel of otel.*\" } | count_over_time()";
+    assert_eq!(traceql(server, by_message), of_otel(1.0));
+}
+
+#[test]
+fn all_languages_give_the_same_numbers_at_the_prices_of_the_moment() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("prices.toml");
+    let replace = |text: &str| {
+        fs::write(dir.path().join("new"), text).unwrap();
+        fs::rename(dir.path().join("new"), &file).unwrap();
+    };
+    replace(PRICES);
+    let layout = Layout {
+        select_flags: vec![flag("prices.config", &file)],
+        ..Layout::default()
+    };
+    let cluster = layout.start();
+    let (insert, select) = (&cluster.insert[0], &cluster.select[0]);
+    assert_eq!(
+        insert.post("/v1/traces", "application/x-protobuf", &encode(&spans())).0,
+        200
+    );
+    all_agree(select);
+    for node in &cluster.storage {
+        assert_eq!(node.post("/internal/force_flush", "", b"").0, 200);
+    }
+    all_agree(select);
+
+    replace("[[model]]\nmatch = 'large'\n");
+    select.wait_for_log("keeping the prices as before");
+    assert_eq!(stats(select, "sum(genai:cost)"), expected(COST, f64::NAN));
+    // So little that its text has an exponent.
+    replace("[[model]]\nmatch = 'small'\ninput = 0.02\n");
+    let changed = expected(f64::NAN, 6e-8);
+    until(select, || stats(select, "sum(genai:cost)") == changed);
+    all_give(select, "genai:cost", "traces_genai_cost_total", &changed);
+
+    for query in ["genai:costs:>0", "* | stats sum(genai:costs)"] {
+        let (status, text) = ask(select, "logsql/query", "query", query);
+        assert!(status == 400 && text.contains("genai:cost,"), "{query}: {text}");
+    }
+}
+
+#[test]
+fn prices_with_a_mistake_stop_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("prices.toml");
+    fs::write(&file, PRICES.replace("output", "ouptut")).unwrap();
+    let refused = Options::default().flag(flag("prices.config", &file)).run();
+    let is_named = refused.stderr.contains("--prices.config") && refused.stderr.contains("ouptut");
+    assert!(!refused.status.success() && is_named, "{refused:?}");
+}
