@@ -9,6 +9,10 @@ const WORDS: &[(&str, &str)] = &[
         "slot",
         "one of the 1,024 parts into which traces are divided, by the hash of their ids. Nodes hold slots",
     ),
+    (
+        "tenant_id",
+        "account and project of a tenant with a retention or a quota of its own",
+    ),
     ("addr", "address of the node"),
     ("addrs", "addresses of the nodes that have copies of the slot"),
     ("from_addr", "address of the node that spans are copied from"),
@@ -135,6 +139,26 @@ const WORDS: &[(&str, &str)] = &[
     ("undo", "the command that brings them back"),
     ("oldest_day", "spans of earlier days are in the bin, or deleted"),
     ("kept_from", "the same day"),
+    (
+        "tenants",
+        "those with a retention or a quota of their own. Their spans and bytes are those of one copy",
+    ),
+    (
+        "retention_days",
+        "the tenant sees today and so many days before; - where the general retention holds",
+    ),
+    (
+        "max_bytes",
+        "the tenant's quota: what one copy of its spans may take on disk",
+    ),
+    (
+        "at_limit",
+        "what happens beyond the quota: refuse new spans, or drop_oldest_day",
+    ),
+    (
+        "quota",
+        "within; dropping: the tenant's oldest days have made room; refusing: its new spans are refused",
+    ),
     ("today", "the day from which the cluster counts the age of spans"),
     (
         "clock_days_ahead",

@@ -5,6 +5,7 @@ use crate::admission::Reservation;
 use crate::decompress::Encoding;
 use crate::error::InsertError;
 use crate::masking::Masks;
+use crate::otlp::logs::Carriers;
 use crate::otlp::validate::{Reason, Rejections, Validated, Validator, unknown_field};
 use crate::report::Report;
 use crate::translate::Translator;
@@ -12,8 +13,9 @@ use bytes::Bytes;
 use common::config::ByteSize;
 use common::ids::{RequestId, TenantId};
 use common::mask::{Masked, Tally};
-use common::otlp::json::{self, LeftOut};
+use common::otlp::json::{self, Converted, LeftOut};
 use common::otlp::{decode, mend_texts, view};
+use common::time::UnixNanos;
 use std::fmt::Display;
 use std::net::SocketAddr;
 
@@ -39,6 +41,9 @@ pub(crate) struct Delivery {
 pub(crate) enum Format {
     Protobuf,
     Json,
+    /// Logs, whose `gen_ai.*` events are taken
+    LogsProtobuf,
+    LogsJson,
     /// That of another protocol than OTLP
     Other(&'static Translator),
 }
@@ -61,8 +66,8 @@ pub(crate) struct Prepared {
 impl Delivery {
     pub(crate) fn is_small(&self) -> bool {
         let most = match self.format {
-            Format::Protobuf => INLINE_PROTOBUF,
-            Format::Json | Format::Other(_) => INLINE_JSON,
+            Format::Protobuf | Format::LogsProtobuf => INLINE_PROTOBUF,
+            Format::Json | Format::LogsJson | Format::Other(_) => INLINE_JSON,
         };
         self.encoding.is_plain(&self.body) && self.body.len() <= most
     }
@@ -77,11 +82,10 @@ impl Delivery {
         let body = std::mem::take(&mut self.body);
         let plain = self.encoding.decompress(body, limit.as_usize(), &mut self.memory)?;
         let bytes = plain.len() as u64;
-        let (validated, left_out) = self.read(plain, validator).map_err(|error| match masks {
+        let (validated, mut report) = self.read(plain, validator).map_err(|error| match masks {
             Some(masks) => masks.clean_error(error),
             None => error,
         })?;
-        let mut report = report(&validated, left_out);
         let (otlp, masked) = match masks {
             Some(masks) => {
                 masks.clean_report(&mut report);
@@ -101,9 +105,10 @@ impl Delivery {
         })
     }
 
-    /// The good spans of a body that is not compressed.
-    fn read(&mut self, plain: Bytes, validator: &Validator) -> Result<(Validated, LeftOut), InsertError> {
+    /// The good spans of a body that is not compressed, and what is said of the rest.
+    fn read(&mut self, plain: Bytes, validator: &Validator) -> Result<(Validated, Report), InsertError> {
         let (message, left_out, unread) = match self.format {
+            Format::LogsProtobuf | Format::LogsJson => return self.read_logs(plain, validator),
             Format::Protobuf if plain.starts_with(b"{") => {
                 return Err(bad_request(
                     "an OTLP trace request in protobuf",
@@ -112,20 +117,7 @@ impl Delivery {
             }
             Format::Protobuf => (plain, LeftOut::default(), Rejections::default()),
             Format::Json => {
-                self.memory.try_add(plain.len())?;
-                let mut room = Ok(());
-                let has_room = |bytes| {
-                    let added = self.memory.try_add(bytes);
-                    let has_room = added.is_ok();
-                    if self.memory.may_add(bytes) {
-                        room = added;
-                    }
-                    has_room
-                };
-                let converted = json::to_protobuf_within(&plain, has_room);
-                // Nobody has tried to mend it: it may be good when there is more memory.
-                room?;
-                let converted = converted.map_err(|error| bad_request("an OTLP trace request in JSON", &error))?;
+                let converted = self.convert(&plain, "an OTLP trace request in JSON")?;
                 (Bytes::from(converted.otlp), converted.left_out, Rejections::default())
             }
             Format::Other(translator) => {
@@ -141,7 +133,52 @@ impl Delivery {
         if is_empty(&validated) && !matches!(self.format, Format::Other(_)) {
             must_be_known(&validated.otlp, &left_out)?;
         }
-        Ok((validated, left_out))
+        let report = report(&validated, left_out);
+        Ok((validated, report))
+    }
+
+    /// The same of logs, whose spans are carriers.
+    fn read_logs(&mut self, plain: Bytes, validator: &Validator) -> Result<(Validated, Report), InsertError> {
+        let (message, left_out) = match self.format {
+            Format::LogsJson if !plain.is_empty() => {
+                let converted = self.convert(&plain, "an OTLP logs request in JSON")?;
+                (Bytes::from(converted.otlp), converted.left_out)
+            }
+            _ => (plain, LeftOut::default()),
+        };
+        // A carrier is about as large as its record, and is copied once into its resource.
+        self.memory.try_add(2 * message.len())?;
+        let carriers = Carriers::of(&message, UnixNanos::now());
+        let carriers = carriers.map_err(|error| bad_request("an OTLP logs request in protobuf", &error))?;
+        if !carriers.has_events() {
+            return Err(InsertError::OtherLogs);
+        }
+        let mut validated = validate(validator, carriers.otlp.into(), &mut self.memory)?;
+        validated.rejections.add_all(&carriers.rejections);
+        let mut report = report(&validated, left_out);
+        report.other_logs = Some(carriers.others);
+        Ok((validated, report))
+    }
+
+    /// A body in JSON as protobuf. `what` it should be is for the error.
+    fn convert(&mut self, plain: &[u8], what: &str) -> Result<Converted, InsertError> {
+        self.memory.try_add(plain.len())?;
+        let (format, mut room) = (self.format, Ok(()));
+        let has_room = |bytes| {
+            let added = self.memory.try_add(bytes);
+            let has_room = added.is_ok();
+            if self.memory.may_add(bytes) {
+                room = added;
+            }
+            has_room
+        };
+        let converted = match format {
+            Format::LogsJson => json::logs_to_protobuf_within(plain, has_room),
+            _ => json::to_protobuf_within(plain, has_room),
+        };
+        // Nobody has tried to mend it: it may be good when there is more memory.
+        room?;
+        converted.map_err(|error| bad_request(what, &error))
     }
 }
 
@@ -200,6 +237,8 @@ fn report(validated: &Validated, left_out: LeftOut) -> Report {
         stored: validated.spans,
         left_out,
         service: String::new(),
+        other_logs: None,
+        warning: None,
     };
     if !report.is_empty() {
         let first = view::resource_spans(&validated.otlp).next().and_then(Result::ok);

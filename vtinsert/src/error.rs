@@ -23,6 +23,16 @@ pub enum InsertError {
     /// The body did not arrive in time.
     #[error("the body did not arrive within {0} (--insert.readTimeout)")]
     Slow(Period),
+    /// The tenant stores as much as it may.
+    #[error(
+        "this tenant has used up its quota (max_bytes={0}): no spans are taken until old ones expire or the quota is raised"
+    )]
+    OverQuota(ByteSize),
+    /// Logs, and no `gen_ai.*` event among them. SDKs send them unasked, so this is no loss that anybody is told of.
+    #[error(
+        "vt stores traces only: set OTEL_LOGS_EXPORTER=none, or send logs elsewhere. Of logs, it takes only gen_ai.* events"
+    )]
+    OtherLogs,
     /// The request is good and was not written.
     #[error(transparent)]
     Write(#[from] WriteError),
@@ -47,6 +57,11 @@ impl From<TenantError> for InsertError {
 }
 
 impl InsertError {
+    /// Whether it is counted as an error, and logged.
+    pub(crate) fn is_loss(&self) -> bool {
+        !matches!(self, Self::OtherLogs)
+    }
+
     /// How clients are told in both protocols. By the specification of OTLP they try again after 429, 502, 503, 504,
     /// RESOURCE_EXHAUSTED with a delay, UNAVAILABLE and DEADLINE_EXCEEDED, and drop the data after the others.
     pub fn refused(&self) -> Refused {
@@ -54,12 +69,16 @@ impl InsertError {
             Self::BadRequest(_) | Self::Write(WriteError::Invalid(_)) => {
                 (StatusCode::BAD_REQUEST, Code::InvalidArgument, None)
             }
+            Self::OtherLogs => (StatusCode::NOT_FOUND, Code::Unimplemented, None),
             Self::Unsupported(_) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unimplemented, None),
             // The specification demands RESOURCE_EXHAUSTED. But the SDKs of Python and Java send the same request again and
             // again after that, also without a delay, and it will never be smaller.
             Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, Code::InvalidArgument, None),
             // Not 408, after which clients drop the data.
             Self::Slow(_) => (StatusCode::GATEWAY_TIMEOUT, Code::DeadlineExceeded, None),
+            // It lasts for hours. After 429 or RESOURCE_EXHAUSTED senders would try again for minutes while their queues fill up, and
+            // half of the SDKs do not show a partial success. 403 would have people look at their credentials.
+            Self::OverQuota(_) => (StatusCode::PAYMENT_REQUIRED, Code::FailedPrecondition, None),
             Self::Write(WriteError::Overloaded { retry_after, .. } | WriteError::ReadOnly { retry_after, .. }) => (
                 StatusCode::TOO_MANY_REQUESTS,
                 Code::ResourceExhausted,

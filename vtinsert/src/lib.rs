@@ -15,6 +15,7 @@ mod delivery;
 mod error;
 mod failure_log;
 mod grpc;
+mod intake;
 mod jaeger;
 mod loss_log;
 mod masking;
@@ -31,6 +32,7 @@ mod zipkin;
 
 pub use config::{InsertConfig, TimeWindow};
 pub use error::InsertError;
+pub use intake::Intake;
 pub use masking::{MaskConfig, Masks};
 pub use otlp::REQUIRED_RIGHTS;
 pub use ports::OtherProtocolsConfig;

@@ -71,8 +71,23 @@ impl DropMetrics {
     }
 }
 
+/// Counts the events of a request of logs.
+pub(crate) fn count_events(taken: u64, rejected: u64) {
+    counter!("vt_genai_events_taken_total").increment(taken);
+    counter!("vt_genai_events_rejected_total").increment(rejected);
+}
+
 /// Says what the metrics mean.
 pub(crate) fn describe() {
+    describe_counter!(
+        "vt_genai_events_taken_total",
+        "gen_ai.* events, sent as log records, that were acknowledged"
+    );
+    describe_counter!(
+        "vt_genai_events_rejected_total",
+        "such events that name no span or break a limit"
+    );
+    count_events(0, 0);
     describe_counter!("vt_rows_ingested_total", "spans stored and acknowledged");
     describe_counter!(
         "vt_bytes_ingested_total",
@@ -101,4 +116,11 @@ pub(crate) fn describe() {
         "vt_concurrent_insert_limit_timeout_total",
         "insert requests refused after waiting for a limit"
     );
+}
+
+/// Counts a request that was refused for its tenant's quota of stored bytes. Only tenants that an operator has named have one.
+pub(crate) fn over_quota(tenant: common::ids::TenantId) {
+    const NAME: &str = "vt_tenant_limit_reached_total";
+    metrics::describe_counter!(NAME, "requests refused because a tenant has used up a limit of its own");
+    metrics::counter!(NAME, "tenant" => tenant.to_string(), "limit" => "stored bytes").increment(1);
 }

@@ -8,11 +8,12 @@ use crate::decompress::Encoding;
 use crate::delivery::{Delivery, Format, Prepared};
 use crate::error::InsertError;
 use crate::failure_log::FailureLog;
+use crate::intake::Intake;
 use crate::loss_log::LossLog;
 use crate::masking::Masks;
 use crate::metrics::{self, DropMetrics, ProtocolMetrics};
 use crate::otlp;
-use crate::otlp::validate::{SpanLimits, Validator};
+use crate::otlp::validate::{Reason, SpanLimits, Validator};
 use crate::report::Report;
 use axum::Router;
 use axum::body::Body;
@@ -23,8 +24,9 @@ use common::http::{GrpcServices, Lifecycle, Peer};
 use common::ids::TenantId;
 use common::reload::Reloaded;
 use common::rpc_status::Refused;
+use common::telemetry::Seldom;
 use common::tenancy::{Quotas, tenant_of};
-use common::time::{TimeRange, UnixNanos};
+use common::time::UnixNanos;
 use common::today::Now;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -33,7 +35,9 @@ use std::sync::{Arc, OnceLock};
 /// Takes requests of all protocols and hands their spans to one sink.
 pub struct Receiver {
     sink: Arc<dyn SpanSink>,
-    window: Box<dyn Fn() -> TimeRange + Send + Sync>,
+    window: Box<dyn Fn(TenantId) -> Intake + Send + Sync>,
+    /// Senders that were told lately that their oldest days make room
+    warned: Seldom,
     limits: SpanLimits,
     body_limits: BodyLimits,
     admission: Admission,
@@ -51,15 +55,15 @@ type Observer = Box<dyn Fn(TenantId, &[u8]) + Send + Sync>;
 impl Receiver {
     /// Spans must start within `window` of the wall clock. Metrics go to the recorder installed at this time.
     pub fn new(config: InsertConfig, window: TimeWindow, sink: Arc<dyn SpanSink>) -> Arc<Self> {
-        let around = move || window.around(Now::of(UnixNanos::now(), None));
+        let around = move |_| Intake::new(window, Now::of(UnixNanos::now(), None), 0, None);
         Self::with_window(config, around, sink, None, None)
     }
 
-    /// The same with a window that is asked for with each request: when spans may start that are taken now. And with limits of
+    /// The same with a window that is asked for with each request: which spans of its tenant are taken now. And with limits of
     /// tenants and rules for masking, if given.
     pub fn with_window(
         config: InsertConfig,
-        window: impl Fn() -> TimeRange + Send + Sync + 'static,
+        window: impl Fn(TenantId) -> Intake + Send + Sync + 'static,
         sink: Arc<dyn SpanSink>,
         quotas: Option<Arc<Quotas>>,
         masks: Option<Reloaded<Masks>>,
@@ -69,6 +73,7 @@ impl Receiver {
         Arc::new(Self {
             sink,
             window: Box::new(window),
+            warned: Seldom::default(),
             limits: SpanLimits {
                 max_attributes: usize::try_from(config.insert_max_attributes).unwrap_or(usize::MAX),
                 max_value_depth: usize::from(config.insert_max_value_depth),
@@ -105,6 +110,7 @@ impl Receiver {
     /// The same beside the services of others.
     pub async fn routes_with(self: &Arc<Self>, others: GrpcServices, lifecycle: &Lifecycle) -> Router {
         let calls = others.with(otlp::grpc::TraceService::new(self.clone()));
+        let calls = calls.with(otlp::grpc::LogsService::new(self.clone()));
         otlp::http::router(self).merge(calls.into_router(lifecycle).await)
     }
 
@@ -118,6 +124,9 @@ impl Receiver {
 
     /// Logs why nothing of a request was stored, whose `extensions` tell where it came from.
     pub(crate) fn log(&self, extensions: &Extensions, path: &str, error: &InsertError) {
+        if !error.is_loss() {
+            return;
+        }
         let refused = error.refused();
         if refused.is_for_good() {
             self.losses.refused(Peer::of(extensions), path, error);
@@ -169,13 +178,14 @@ impl Receiver {
             quotas.may_write(tenant)?;
         }
         let _slot = self.admission.slot().await?;
-        let validator = Validator::new(self.limits, (self.window)());
+        let intake = self.intake(tenant)?;
+        let validator = Validator::new(self.limits, intake.starts);
         let limit = self.body_limits.size;
         let masks = self.masks.as_ref().map(Reloaded::load_full);
         let Prepared {
             otlp,
             spans,
-            report,
+            mut report,
             request_id,
             masked,
             bytes,
@@ -191,8 +201,13 @@ impl Receiver {
         if let Some(quotas) = &self.quotas {
             quotas.wrote(tenant, spans, bytes);
         }
+        let is_of_spans = report.other_logs.is_none();
         if spans > 0 {
-            let observed = self.observer.get().map(|look| (look, otlp.clone()));
+            if !is_of_spans {
+                self.sink.ready_for_carriers().await?;
+            }
+            let observer = self.observer.get().filter(|_| is_of_spans);
+            let observed = observer.map(|look| (look, otlp.clone()));
             let batch = BatchWrite {
                 tenant,
                 request_id,
@@ -204,14 +219,46 @@ impl Receiver {
             }
         }
         drop(memory);
-        counts.ingested(spans, bytes);
+        counts.ingested(if is_of_spans { spans } else { 0 }, bytes);
         if let Some(masks) = masks {
             masks.count(&masked);
         }
-        if !report.is_empty() {
+        report.warning = self.warning(&intake, &report, tenant, sender);
+        if !is_of_spans {
+            metrics::count_events(spans, report.rejections.total());
+        } else if !report.is_whole() {
             self.drops.add(&report.rejections);
+        }
+        // Other logs are no loss.
+        if report.rejections.total() > 0 || !report.left_out.is_empty() {
             self.losses.incomplete(sender, &report);
         }
         Ok(report)
+    }
+
+    /// Which spans of a tenant are taken now, unless it has used up its quota.
+    fn intake(&self, tenant: TenantId) -> Result<Intake, InsertError> {
+        let intake = (self.window)(tenant);
+        let Some(quota) = intake.full_quota() else {
+            return Ok(intake);
+        };
+        metrics::over_quota(tenant);
+        Err(InsertError::OverQuota(quota))
+    }
+
+    /// What a sender is told of its tenant's days. Collectors log each warning, so one that costs no span comes once a minute.
+    fn warning(
+        &self,
+        intake: &Intake,
+        report: &Report,
+        tenant: TenantId,
+        sender: Option<SocketAddr>,
+    ) -> Option<String> {
+        if report.rejections.has(Reason::StartTooOld) {
+            return intake.of_first_day();
+        }
+        let warning = intake.of_dropped_days()?;
+        let is_due = self.warned.is_due((tenant, sender.map(|sender| sender.ip())));
+        is_due.then_some(warning)
     }
 }

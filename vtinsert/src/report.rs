@@ -15,6 +15,10 @@ pub(crate) struct Report {
     pub left_out: LeftOut,
     /// The service of the first span that something is missing of
     pub service: String,
+    /// Of a request of logs, whose spans are carriers of events: the records that are no `gen_ai.*` events
+    pub other_logs: Option<u64>,
+    /// What the sender should know of its tenant's retention or quota
+    pub warning: Option<String>,
 }
 
 impl Report {
@@ -26,22 +30,51 @@ impl Report {
         }
     }
 
+    /// Spans or log records that were not taken.
+    pub(crate) fn rejected(&self) -> u64 {
+        self.rejections.total() + self.other_logs.unwrap_or_default()
+    }
+
     /// Whether there is nothing to tell.
     pub(crate) fn is_empty(&self) -> bool {
-        self.rejections.total() == 0 && self.left_out.is_empty()
+        self.is_whole() && self.warning.is_none()
+    }
+
+    /// Whether all was stored as it was sent.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.rejected() == 0 && self.left_out.is_empty()
+    }
+
+    fn write_rejected(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(others) = self.other_logs else {
+            return write!(f, "{}", self.rejections);
+        };
+        self.rejections.write("gen_ai.* event", f)?;
+        let separator = if self.rejections.total() > 0 { "; " } else { "" };
+        match others {
+            0 => Ok(()),
+            _ => write!(
+                f,
+                "{separator}{others} of the log records: only gen_ai.* events are taken"
+            ),
+        }
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let separator = match self.rejections.total() {
+        let separator = match self.rejected() {
             0 => "",
             _ => "; ",
         };
-        write!(f, "{}", self.rejections)?;
-        match self.left_out.is_empty() {
-            true => Ok(()),
-            false => write!(f, "{separator}left out: {}", self.left_out),
+        self.write_rejected(f)?;
+        if !self.left_out.is_empty() {
+            write!(f, "{separator}left out: {}", self.left_out)?;
+        }
+        match &self.warning {
+            Some(warning) if self.is_whole() => f.write_str(warning),
+            Some(warning) => write!(f, "; {warning}"),
+            None => Ok(()),
         }
     }
 }

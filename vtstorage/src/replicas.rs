@@ -4,9 +4,11 @@ use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
 use crate::leaf::{Exports, Leaf};
 use async_trait::async_trait;
-use common::cluster::{Extent, NodeAnswers, Placement, PullPart, ReplicaWrite, Slot, SlotDigest, StoreFigures};
+use common::cluster::{
+    DayStocks, Extent, NodeAnswers, Placement, PullPart, ReplicaWrite, Slot, SlotDigest, StoreFigures,
+};
 use common::contract::{QueryContext, QueryError, WriteError};
-use common::ids::Epoch;
+use common::ids::{Epoch, TenantId};
 use common::query::Plan;
 use common::time::UnixNanos;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,12 +65,24 @@ pub trait ReplicaStore: Send + Sync + 'static {
     fn figures(&self) -> Option<StoreFigures> {
         None
     }
+
+    /// What is stored of these tenants, by day, where that means something.
+    ///
+    /// # Errors
+    /// When some of it cannot be read.
+    async fn stocks_of(&self, _tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, DayStocks>, StorageError> {
+        Ok(BTreeMap::new())
+    }
 }
 
 #[async_trait]
 impl ReplicaStore for Engine {
     fn figures(&self) -> Option<StoreFigures> {
         Some(Self::figures(self))
+    }
+
+    async fn stocks_of(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, DayStocks>, StorageError> {
+        Self::stocks_of(self, tenants).await
     }
 
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {

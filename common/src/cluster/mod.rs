@@ -24,7 +24,7 @@ pub use apply::apply;
 pub use calls::digest::SlotDigest;
 pub use calls::eraser::{Eraser, ErasureProgress, ErasureReport, ErasureStep};
 pub use calls::figures::{BinFigures, StoreFigures};
-pub use calls::peer::{HintCount, PeerNode, Pull, PullPart, Pulled, Pulls};
+pub use calls::peer::{HintCount, NodeStock, PeerNode, Pull, PullPart, Pulled, Pulls};
 pub use calls::{
     ClusterView, Extent, ExtentRange, NodeAnswers, NodePart, NodeQuery, Notice, ReplicaWrite, RequestPart, StorageNode,
 };
@@ -52,6 +52,9 @@ pub use state::members_key::{AgreedKey, MembersKey};
 pub use state::part::Part;
 pub use state::refused::Refused;
 pub use state::settings::{GivenFlags, Settings, SettingsOfFlags, TakenFromFlags};
+pub use state::tenants::{
+    AtLimit, DayStock, DayStocks, GeneralDays, ListedTenants, QuotaVerdict, TenantChange, TenantDays, TenantPolicy,
+};
 pub use state::transfer::{Move, Transfer, Transfers};
 pub use state::waiting::{Asked, AskedLimit, DiskLimit, Waiting};
 pub use state::{ClusterState, Owners, Placement, PlacementEntry};

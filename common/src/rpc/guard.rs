@@ -14,7 +14,7 @@ const FORWARD: &str = "/vt.v1.Raft/Forward";
 /// Select nodes make it, and it deletes spans.
 const ERASE: &str = "/vt.v1.Storage/Erase";
 /// Calls that only members make. Insert and select nodes have no members' key, nor have nodes that are to be members.
-const OF_MEMBERS: [&str; 11] = [
+const OF_MEMBERS: [&str; 12] = [
     FORWARD,
     "/vt.v1.Raft/AppendEntries",
     "/vt.v1.Raft/Vote",
@@ -27,6 +27,7 @@ const OF_MEMBERS: [&str; 11] = [
     "/vt.v1.Storage/HintsFor",
     "/vt.v1.Storage/ConfirmNoHints",
     "/vt.v1.Storage/Pull",
+    "/vt.v1.Storage/Stored",
 ];
 
 /// Lets only calls through that have the credentials' secret, and a protocol and a cluster that fit.

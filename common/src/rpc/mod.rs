@@ -20,6 +20,7 @@ mod refusal;
 mod secrets;
 mod state;
 pub mod status;
+mod tenant_messages;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -34,6 +35,7 @@ pub use nodes::Nodes;
 pub use one_cluster::clusters_of;
 pub use secrets::Secret;
 pub use state::{duty_of, duty_to, state_frame, state_of_frame};
+pub use tenant_messages::stock_to;
 pub use view::RemoteView;
 
 /// The most bytes of a message.

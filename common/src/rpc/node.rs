@@ -11,12 +11,14 @@ use super::proto::{
 use super::pull_frames::{self, PullAssembly};
 use super::refusal::is_refused;
 use super::state::{duty_of, duty_to};
+use super::tenant_messages::stock_of;
 use super::{MAX_MESSAGE, MAX_STATE, messages, proto, status, write_frames};
 use crate::cluster::{
     BinFigures, ClusterId, ClusterState, Duty, Eraser, HintCount, Incarnation, NodeAnswers, NodeId, NodePart,
-    NodeQuery, Notice, PeerNode, Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
+    NodeQuery, NodeStock, Notice, PeerNode, Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
 };
 use crate::contract::{QueryContext, QueryError, WriteError};
+use crate::ids::TenantId;
 use crate::otlp::SharedResources;
 use crate::query::Plan;
 use crate::wire::Schema;
@@ -310,6 +312,11 @@ impl PeerNode for RemoteNode {
         let request = pull_frames::request(&pull);
         let frames = answered(self.client.clone().pull(request).await)?;
         Ok(pulls(frames).boxed())
+    }
+
+    async fn stored(&self, tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
+        let tenants = tenants.into_iter().map(|tenant| tenant.0).collect();
+        answered(self.client.clone().stored(proto::StoredRequest { tenants }).await).map(stock_of)
     }
 }
 

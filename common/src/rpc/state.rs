@@ -2,8 +2,10 @@
 
 use super::messages::{id_of, id_to};
 use super::proto::{self, StateFrame};
+use super::tenant_messages::{listed_of, listed_to};
 use crate::cluster::{
-    ClusterId, ClusterState, Duty, Incarnation, Mark, Member, MemberState, NodeId, Placement, PlacementEntry, Settings,
+    ClusterId, ClusterState, Duty, Incarnation, Level, Mark, Member, MemberState, NodeId, Placement, PlacementEntry,
+    Settings,
 };
 use crate::ids::Epoch;
 
@@ -36,7 +38,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         sealed,
         placed_at,
         transfers: _,
-        level: _,
+        level,
         taken_from_flags: _,
         today,
         oldest_day_with_room: _,
@@ -46,6 +48,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         // Everybody may ask for the state where there is no secret.
         members_key: _,
         erasures: _,
+        tenants,
     } = state;
     let Settings {
         replication_factor,
@@ -68,6 +71,8 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         placed_at: *placed_at,
         today: today.unwrap_or(0),
         duty: Some(duty_to(*duty)),
+        level: if *level > Level::FIRST { level.0 } else { 0 },
+        tenants: listed_to(tenants),
     }
 }
 
@@ -135,7 +140,7 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
         transfers: Default::default(),
-        level: Default::default(),
+        level: Level(state.level).max(Level::FIRST),
         taken_from_flags: Default::default(),
         today: Some(state.today).filter(|today| *today > 0),
         oldest_day_with_room: 0,
@@ -144,6 +149,7 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
         reunited: Default::default(),
         members_key: None,
         erasures: Default::default(),
+        tenants: listed_of(&state.tenants).into(),
     })
 }
 

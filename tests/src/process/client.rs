@@ -99,6 +99,17 @@ impl Client {
         read(request.send(body))
     }
 
+    /// As [`Self::post`] in protobuf, for the texts in the answer.
+    pub fn post_for_text(&self, path: &str, body: &[u8]) -> (u16, String) {
+        let request = self.agent.post(self.url(path));
+        let request = request.header("Content-Type", "application/x-protobuf");
+        let headers = self.headers.iter();
+        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+        let mut answer = request.send(body).expect("an answer");
+        let body = answer.body_mut().read_to_vec().expect("a body");
+        (answer.status().as_u16(), String::from_utf8_lossy(&body).into_owned())
+    }
+
     /// As [`Self::post`], where the server may go away meanwhile.
     pub fn try_post(&self, path: &str, content_type: &str, body: &[u8]) -> Option<u16> {
         let request = self.agent.post(self.url(path)).header("Content-Type", content_type);

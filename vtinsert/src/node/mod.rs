@@ -7,16 +7,18 @@ pub use config::{InsertNodeConfig, command};
 
 use crate::cluster::ReplicatedSink;
 use crate::config::TimeWindow;
+use crate::intake::Intake;
 use crate::otlp::REQUIRED_RIGHTS;
 use crate::receiver::Receiver;
 use common::access::Needs;
-use common::cluster::{ClusterState, ClusterView};
+use common::cluster::ClusterView;
 use common::config::EffectiveFlags;
 use common::http::bind;
+use common::ids::TenantId;
 use common::process::{FrontNode, SetupError};
 use common::telemetry::Metrics;
 use common::tenancy::Quotas;
-use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common::time::UnixNanos;
 use common::today::Now;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,22 +58,20 @@ pub async fn run(config: InsertNodeConfig, flags: EffectiveFlags, metrics: Metri
 }
 
 /// By the cluster's retention. While that is not known nothing can be stored, and no span is rejected as too old.
-fn window(view: Arc<dyn ClusterView>, future: Duration) -> impl Fn() -> TimeRange + Send + Sync + 'static {
-    move || {
-        let (clock, state) = (UnixNanos::now(), view.state());
-        let past = |state: &ClusterState| Duration::from_secs(state.settings.retention_seconds);
-        let window = TimeWindow {
-            past: state.as_deref().map_or(Duration::MAX, past),
-            future,
+fn window(view: Arc<dyn ClusterView>, future: Duration) -> impl Fn(TenantId) -> Intake + Send + Sync + 'static {
+    move |tenant| {
+        let clock = UnixNanos::now();
+        let Some(state) = view.state() else {
+            return Intake::of_any_age(future, Now::of(clock, None));
         };
+        let past = Duration::from_secs(state.settings.retention_seconds);
         // Without the cluster's day, a wrong clock here would reject good spans for ever.
-        let now = Now::of(clock, state.as_deref().and_then(|state| state.today));
-        let mut range = window.around(now);
-        // Age is not all: days that a disk had no room for are gone, too, and nobody would store their spans.
-        let oldest = state.map_or(0, |state| state.oldest_day);
-        if oldest <= now.earliest.day() {
-            range.start = range.start.max(UnixNanos(u64::from(oldest) * NANOS_PER_DAY));
-        }
-        range
+        let now = Now::of(clock, state.today);
+        Intake::new(
+            TimeWindow { past, future },
+            now,
+            state.oldest_day,
+            state.tenants.get(tenant),
+        )
     }
 }

@@ -27,6 +27,8 @@ struct About<'a> {
     version: &'static str,
     /// `null` where nobody has to say who he is
     user: Option<&'a str>,
+    /// His provider has left out groups, so that he may lack rights or tenants
+    groups_are_cut: bool,
     rights: Vec<&'static str>,
     /// Whose spans the page shows: that of this request
     tenant: String,
@@ -65,6 +67,7 @@ pub(super) async fn about(
     let about = About {
         version: env!("CARGO_PKG_VERSION"),
         user: visitor.as_ref().map(Visitor::name),
+        groups_are_cut: visitor.as_ref().is_some_and(Visitor::groups_are_cut),
         rights: RIGHTS
             .into_iter()
             .filter(|(_, right)| may(*right))
@@ -73,7 +76,10 @@ pub(super) async fn about(
         tenant: call.tenant.to_string(),
         tenants,
         more_tenants,
-        retention_ns: api.program.retention().map(|period| period.as_nanos() as u64),
+        retention_ns: api
+            .program
+            .retention(Some(call.tenant))
+            .map(|period| period.as_nanos() as u64),
         limits: Limits {
             traces: api.config.search_max_traces,
             query_seconds: api.config.max_query_duration().as_secs_f64(),

@@ -22,7 +22,7 @@ pub(super) async fn edges(api: &UiApi, call: &Call) -> Result<Option<Edges>, Api
     // Days are dropped as a whole, and a little late.
     let kept = api
         .program
-        .retention()
+        .retention(Some(call.tenant))
         .map_or(u64::MAX, |period| period.as_nanos() as u64 + 2 * NANOS_PER_DAY);
     let session = call.complete(api).await?;
     let found = find(&session, call.tenant, kept).await?;

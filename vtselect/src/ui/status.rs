@@ -89,7 +89,7 @@ pub(super) async fn status(State(api): State<Arc<UiApi>>, call: Call) -> Json<St
         version: env!("CARGO_PKG_VERSION"),
         spans_per_second,
         counters: Counters::read(&counters),
-        retention_days: api.program.retention().map(days),
+        retention_days: api.program.retention(None).map(days),
         times,
         bin: Bin::of(&stores.nodes),
         copies_to_make: stores.copies.to_copy,

@@ -42,7 +42,7 @@ type Look = Option<(Greeting, Option<StoreFigures>)>;
 
 impl Stores {
     pub(super) async fn look(program: &Program) -> Self {
-        let retention = program.retention().map_or(f64::INFINITY, days);
+        let retention = program.retention(None).map_or(f64::INFINITY, days);
         match &program.storage {
             Storage::Here { figures, .. } => Self {
                 nodes: vec![here(figures(), retention)],

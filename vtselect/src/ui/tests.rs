@@ -80,7 +80,7 @@ pub(super) async fn answer(source: Arc<dyn SpanSource>, request: Request<Body>) 
         tenants: None,
         metrics: None,
         storage: Storage::Here {
-            retention: Box::new(|| Duration::from_secs(60)),
+            retention: Box::new(|_| Duration::from_secs(60)),
             figures: Box::new(StoreFigures::default),
         },
     };

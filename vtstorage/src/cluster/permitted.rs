@@ -30,6 +30,7 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         // An operator asks any node.
         | Command::SetSettings(_)
         | Command::SetRetention { .. }
+        | Command::Tenant(_)
         | Command::AcceptLimit(_)
         | Command::KeepAgainFrom(_)
         | Command::EmptyBin { .. }

@@ -1,7 +1,7 @@
 //! Services, operations and attribute names: of blocks from the catalogue that the store keeps, of heads from their rows.
 
 use super::query::Query;
-use crate::engine::batch::{CellColumn, CellTable, SpanBatch, read_resource, read_scope};
+use crate::engine::batch::{Cell, CellColumn, SpanBatch, read_resource, read_scope};
 use crate::engine::block::Caching;
 use crate::engine::error::StorageError;
 use common::otlp::view::AttrView;
@@ -124,31 +124,48 @@ fn attribute_names(query: &Query) -> Result<BTreeSet<(AttrLevel, Arc<str>)>, Sto
                     .map(|a| (AttrLevel::Scope, a.key)),
             );
         }
-        span_keys(batch, &batch.spans, &mut all)?;
+        let first_start = query.view.first_start;
+        let rows = batch
+            .rows
+            .iter()
+            .enumerate()
+            .filter(|(_, row)| row.start >= first_start);
+        match head.min_start >= first_start {
+            true => span_keys(batch, batch.spans.cells.iter(), &mut all)?,
+            false => span_keys(batch, rows.flat_map(|(row, _)| batch.row_cells(row)), &mut all)?,
+        }
     }
     Ok(all)
 }
 
-fn span_keys(
+/// Adds the keys of some cells of a batch's spans.
+fn span_keys<'a>(
     batch: &SpanBatch,
-    table: &CellTable,
+    cells: impl Iterator<Item = &'a Cell>,
     all: &mut BTreeSet<(AttrLevel, Arc<str>)>,
 ) -> Result<(), StorageError> {
-    let mut spill = None;
-    for (number, column) in table.columns.iter().enumerate() {
-        match column {
-            CellColumn::Attr(key) => drop(all.insert((AttrLevel::Span, batch.text(*key).into()))),
-            CellColumn::Spill => spill = Some(number),
+    let mut unseen: Vec<Option<&CellColumn>> = batch.spans.columns.iter().map(Some).collect();
+    for cell in cells {
+        let Some(column) = unseen.get_mut(usize::from(cell.column)) else {
+            continue;
+        };
+        match *column {
+            Some(CellColumn::Attr(key)) => {
+                all.insert((AttrLevel::Span, batch.text(*key).into()));
+                *column = None;
+            }
+            Some(CellColumn::Spill) => spilled_keys(batch.bytes(cell.text()), all)?,
             _ => {}
         }
     }
-    let Some(spill) = spill else { return Ok(()) };
-    for cell in table.cells.iter().filter(|cell| usize::from(cell.column) == spill) {
-        let mut fields = Fields::new(batch.bytes(cell.text()));
-        while let Some(field) = fields.next_field()? {
-            if field.number == 1 {
-                all.insert((AttrLevel::Span, AttrView::read(field.bytes()?)?.key.into()));
-            }
+    Ok(())
+}
+
+fn spilled_keys(spilled: &[u8], all: &mut BTreeSet<(AttrLevel, Arc<str>)>) -> Result<(), StorageError> {
+    let mut fields = Fields::new(spilled);
+    while let Some(field) = fields.next_field()? {
+        if field.number == 1 {
+            all.insert((AttrLevel::Span, AttrView::read(field.bytes()?)?.key.into()));
         }
     }
     Ok(())

@@ -140,7 +140,11 @@ pub(super) fn warnings(state: &ClusterState) -> Vec<String> {
     let waiting = (!state.waiting().is_empty()).then(|| {
         "flags would delete spans or copies, and wait until you accept them (`vtctl settings` shows what, and the command)".to_owned()
     });
-    state.members.values().filter_map(of_disk).chain(waiting).collect()
+    let of_disks = state.members.values().filter_map(of_disk);
+    of_disks
+        .chain(waiting)
+        .chain(super::tenants::quota_warnings(&state.tenants))
+        .collect()
 }
 
 #[cfg(test)]

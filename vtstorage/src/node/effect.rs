@@ -1,11 +1,15 @@
 //! What a change of settings does, in words for whoever has to decide.
 
 use crate::engine::store::{Engine, KEEPS_ALL};
-use common::cluster::{Bin, ClusterState, Level, MemberState};
+use common::cluster::{Bin, ClusterState, Level, ListedTenants, MemberState, TenantDays};
 use common::config::Period;
 use common::date::Date;
 use std::cmp::Ordering;
 use std::ops::Range;
+use std::sync::Arc;
+
+/// Of more tenants only so many are named.
+const NAMED_TENANTS: usize = 10;
 
 /// What a store has now, as far as the words depend on it.
 pub(super) struct Stock<'a> {
@@ -15,7 +19,9 @@ pub(super) struct Stock<'a> {
     /// 0 where days are deleted at once
     pub(super) bin_period: Period,
     pub(super) is_cluster: bool,
-    /// Counts what this store has of some days
+    /// Those with days of their own
+    pub(super) tenants: Arc<ListedTenants>,
+    /// Counts what this store has of some days, of tenants with the general retention
     pub(super) spans_of: Box<dyn Fn(Range<u32>) -> u64 + Send + Sync + 'a>,
 }
 
@@ -26,6 +32,7 @@ impl<'a> Stock<'a> {
             bin: engine.bin(),
             bin_period: engine.bin_period(),
             is_cluster: false,
+            tenants: engine.listed_tenants(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
     }
@@ -39,6 +46,7 @@ impl<'a> Stock<'a> {
                 false => Period::from_secs(0),
             },
             is_cluster: true,
+            tenants: state.tenants.clone(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
     }
@@ -54,21 +62,59 @@ impl<'a> Stock<'a> {
 
     /// Of a limit of the disk that leaves room from this day on.
     pub(super) fn of_limit(&self, day: u32) -> String {
+        let losing = self.named(|own| own.policy.retention_days.is_some() && own.first_day < day);
+        let listed = losing.map(|losing| {
+            let day = Date(day);
+            format!("Spans that started before {day} will be deleted whatever the retention of their tenant: {losing}.")
+        });
         if day > self.first_day {
             let undo = "a higher limit and `vtctl settings kept_from=DAY` bring them back";
-            return self.of_deletion(day, undo);
+            return sentences([Some(self.of_deletion(day, undo)), listed]);
         }
-        match day <= self.gone_before() || self.bin.has_days_for_room() {
-            true => "No further span will be deleted now.".into(),
-            false => self.of_emptying(day),
+        let is_spared = self.tenants.bins().chain([&self.bin]).any(Bin::has_days_for_room);
+        let has_binned = self
+            .tenants
+            .bins()
+            .chain([&self.bin])
+            .any(|bin| bin.has_days_before(day));
+        listed.unwrap_or_else(|| match has_binned && !is_spared {
+            true => self.of_emptying(day),
+            false => "No further span will be deleted now.".into(),
+        })
+    }
+
+    /// Of tenants that another general retention does not concern.
+    pub(super) fn of_exempt(&self) -> Option<String> {
+        let exempt = self.named(|own| own.policy.retention_days.is_some())?;
+        Some(format!("Tenants with a retention of their own keep it: {exempt}."))
+    }
+
+    /// Of tenants that get days back, from this one on, which a limit of the disk has put into their bins.
+    pub(super) fn of_listed_return(&self, day: u32) -> Option<String> {
+        let back = self.named(|own| own.bin.has_days_for_room() && day < own.first_day)?;
+        Some(format!(
+            "Days in the bins of these tenants come back, as far as they are young enough: {back}."
+        ))
+    }
+
+    /// The listed tenants of which something holds; `None` where there are none.
+    fn named(&self, holds: impl Fn(&TenantDays) -> bool) -> Option<String> {
+        let tenants = self.tenants.iter().filter(|(_, own)| holds(own));
+        listing(tenants.map(|(tenant, _)| tenant.to_string()).collect())
+    }
+
+    /// Of emptying all bins up to this day.
+    pub(super) fn of_emptying(&self, before: u32) -> String {
+        let listed = self.named(|own| own.bin.has_days_before(before)).map(|tenants| {
+            format!("What these tenants have in the bin will be deleted at once (`vtctl tenants` shows it): {tenants}.")
+        });
+        match self.bin.has_days_before(before) {
+            true => sentences([Some(self.of_general_emptying(before.min(self.first_day))), listed]),
+            false => listed.unwrap_or_else(|| "Nothing changes: the bin is empty.".into()),
         }
     }
 
-    /// Of emptying the bin up to this day.
-    pub(super) fn of_emptying(&self, before: u32) -> String {
-        if before <= self.gone_before() {
-            return "Nothing changes: the bin is empty.".into();
-        }
+    fn of_general_emptying(&self, before: u32) -> String {
         let deleted = self.will_be_deleted(self.gone_before()..before, " at once");
         format!(
             "Spans in the bin that started before {} {deleted} Only a backup has them then.",
@@ -116,6 +162,37 @@ impl<'a> Stock<'a> {
     }
 }
 
+/// Those that there are, as one text.
+pub(super) fn sentences<const N: usize>(sentences: [Option<String>; N]) -> String {
+    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+fn listing(mut tenants: Vec<String>) -> Option<String> {
+    if tenants.len() > NAMED_TENANTS {
+        let more = tenants.drain(NAMED_TENANTS..).count();
+        tenants.push(format!("and {more} more"));
+    }
+    (!tenants.is_empty()).then(|| tenants.join(", "))
+}
+
+/// Of tenants with a retention of their own that will see other days.
+fn of_listed(now: &ClusterState, next: &ClusterState) -> Option<String> {
+    let own = next
+        .tenants
+        .iter()
+        .filter(|(_, own)| own.policy.retention_days.is_some());
+    let changed = own.filter(|(tenant, own)| {
+        now.tenants
+            .get(*tenant)
+            .is_some_and(|was| was.first_day != own.first_day)
+    });
+    let changed = changed.map(|(tenant, own)| format!("{tenant} from {} on", Date(own.first_day)));
+    let changed = listing(changed.collect())?;
+    Some(format!(
+        "Tenants with a retention of their own will keep other days: {changed}."
+    ))
+}
+
 /// Of another state of the cluster.
 pub(super) fn of_change(now: &ClusterState, next: &ClusterState, stock: &Stock<'_>) -> String {
     let mut effects = Vec::new();
@@ -132,6 +209,8 @@ pub(super) fn of_change(now: &ClusterState, next: &ClusterState, stock: &Stock<'
     }
     let oldest = Date(next.oldest_day);
     effects.extend(stock.of_first_day(next.oldest_day));
+    effects.extend(of_listed(now, next));
+    effects.extend(stock.of_exempt().filter(|_| retention(now) != retention(next)));
     if effects.is_empty() {
         effects.push(format!(
             "Nothing changes: spans are kept for {}, and {oldest} is the first day that is kept.",

@@ -8,14 +8,15 @@ use crate::engine::store::{Engine, HintStore};
 use crate::hints::HintQueue;
 use crate::replicas::ReplicaStore;
 use crate::server::Host;
-use crate::transfer::{Route, Written};
+use crate::transfer::{Collected, Route, Written};
 use async_trait::async_trait;
 use common::cluster::{
     AskedLimit, ClusterState, DiskLimit, Duty, Eraser, Erasures, Extent, HintCount, Incarnation, MemberState,
-    NodeAnswers, NodeId, NodePart, NodeQuery, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite, Room,
-    StorageNode, StoreFigures,
+    NodeAnswers, NodeId, NodePart, NodeQuery, NodeStock, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite,
+    Room, StorageNode, StoreFigures,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
+use common::ids::TenantId;
 use common::query::Shape;
 use common::rpc::{Greeting, PROTOCOL};
 use common::time::UnixNanos;
@@ -145,6 +146,7 @@ pub struct LocalNode {
     /// The way to other members, for writers that do not reach them
     route: Option<Route>,
     eraser: Option<Arc<NodeEraser>>,
+    collected: Collected,
 }
 
 impl LocalNode {
@@ -166,6 +168,7 @@ impl LocalNode {
             notices: Notices::default(),
             route: None,
             eraser: None,
+            collected: Collected::default(),
         }
     }
 
@@ -179,6 +182,11 @@ impl LocalNode {
     pub(super) fn with_eraser(mut self, eraser: Arc<NodeEraser>) -> Self {
         self.eraser = Some(eraser);
         self
+    }
+
+    /// Has it know whether it still holds what has moved away.
+    pub(super) fn with_collected(self, collected: Collected) -> Self {
+        Self { collected, ..self }
     }
 
     /// What clients write to this node, moves and hints not among it.
@@ -425,6 +433,15 @@ impl PeerNode for LocalNode {
         let writes = exports.map(|write| write.map(Pulled::Write).map_err(WriteError::from));
         let end = futures::stream::once(end).map(|digests| digests.map(Pulled::End).map_err(WriteError::from));
         Ok(writes.chain(end).boxed())
+    }
+
+    async fn stored(&self, tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
+        let is_settled =
+            || (self.cluster.state()).is_some_and(|state| self.collected.is_settled(&state, self.cluster.id()));
+        let was_settled = is_settled();
+        let tenants = self.replicas.stocks_of(tenants).await?;
+        let is_settled = was_settled && is_settled();
+        Ok(NodeStock { tenants, is_settled })
     }
 }
 

@@ -22,6 +22,7 @@ mod settings;
 mod single;
 pub mod snapshots;
 mod status;
+mod tenants;
 mod trouble;
 mod waiting;
 
@@ -32,6 +33,7 @@ pub use internal::{INTERNAL_REQUIRED_RIGHTS, internal_router};
 pub use local::LocalNode;
 pub use ready::follow_disk;
 pub use single::SingleSettings;
+pub use tenants::TenantKeeper;
 
 use crate::cluster::disk::RocksDisk;
 use crate::cluster::grpc::{self, RemotePeers};
@@ -138,6 +140,7 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
         .merge(in_sync::in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(status::status_router(node.status()))
+        .merge(node.tenants.router())
         .merge(queries)
         .merge(grpc);
     let needs = Needs::of(REQUIRED_RIGHTS).and(INTERNAL_REQUIRED_RIGHTS);
@@ -248,6 +251,7 @@ struct Node {
     snapshots: Arc<Snapshots>,
     disk: Arc<RocksDisk>,
     transfers: Transfers,
+    tenants: TenantKeeper,
     tasks: JoinSet<()>,
 }
 
@@ -277,8 +281,13 @@ impl Node {
         let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), grace);
         let snapshots = snapshots_of(config, &engine, &disk, &cluster);
         let eraser = NodeEraser::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
-        let local = Arc::new(local.with_route(route.clone()).with_eraser(eraser.clone()));
+        let (written, flags) = (local.written(), &config.transfers);
+        let transfers = Transfers::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
+        let local = local.with_route(route.clone()).with_eraser(eraser.clone());
+        let local = Arc::new(local.with_collected(transfers.collected()));
+        let tenants = TenantKeeper::in_cluster(engine.clone(), cluster.clone(), route.clone());
         let mut tasks = JoinSet::new();
+        tasks.spawn(tenants.clone().watch());
         tasks.spawn(eraser.follow());
         tasks.spawn(follow(
             cluster.clone(),
@@ -290,14 +299,8 @@ impl Node {
         tasks.spawn(gauges::keep(cluster.clone()));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
-            transfers: Transfers::start(
-                cluster.clone(),
-                engine.clone(),
-                route.clone(),
-                local.written(),
-                &config.transfers,
-            )
-            .repairing(engine.clone()),
+            transfers: transfers.repairing(engine.clone()),
+            tenants,
             delivery: HintDelivery::start(
                 hints,
                 recipients(route, cluster.clone()),
@@ -411,7 +414,7 @@ async fn follow(
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
             local.applied(&state);
-            engine.keep_days(state.oldest_day, state.bin.clone(), state.today);
+            engine.keep_days(state.oldest_day, state.bin.clone(), state.tenants.clone(), state.today);
             credentials.bind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
             told.tell(&state, cluster.id(), flags, &engine);

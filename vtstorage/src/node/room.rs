@@ -50,7 +50,8 @@ impl Told {
 
     fn tell_of_days(&mut self, state: &ClusterState) {
         let Some(today) = state.today else { return };
-        let by_age = state.settings.oldest_day(today);
+        let own = state.tenants.iter().filter_map(|(_, days)| days.policy.retention_days);
+        let by_age = (own.map(|days| today.saturating_sub(days))).fold(state.settings.oldest_day(today), u32::min);
         let early = state.oldest_day_with_room.saturating_sub(by_age);
         metrics::gauge!("vt_cluster_partitions_deleted_for_room").set(f64::from(early));
         let before = self.oldest_day_with_room.replace(state.oldest_day_with_room);

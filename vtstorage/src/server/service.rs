@@ -9,6 +9,7 @@ use axum::Router;
 use common::cluster::{ClusterState, NodeId, Notice, PeerNode, ReplicaWrite, StoreFigures};
 use common::contract::{QueryError, SharedMemory, WriteError};
 use common::http::{Lifecycle, Phase};
+use common::ids::TenantId;
 use common::process::{is_memory_nearly_full, memory_beside};
 use common::rpc::proto;
 use common::rpc::proto::storage_server::{Storage, StorageServer};
@@ -18,7 +19,7 @@ use common::rpc::proto::{
 };
 use common::rpc::{
     Credentials, Greeting, MAX_MESSAGE, MAX_STATE, NO_MARK, duty_of, duty_to, erase_frames, guarded, messages,
-    pull_frames, state_frame, status,
+    pull_frames, state_frame, status, stock_to,
 };
 use common::running::{Caller, Queries};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -261,6 +262,14 @@ impl Storage for StorageService {
             hints: count.hints,
             bytes: count.bytes,
         }))
+    }
+
+    async fn stored(&self, request: Request<proto::StoredRequest>) -> Result<Response<proto::StoredResponse>, Status> {
+        let tenants = request.into_inner().tenants.into_iter().map(TenantId).collect();
+        let stock = self.node.stored(tenants).await;
+        Ok(Response::new(stock_to(
+            &stock.map_err(|error| status::of_write(&error))?,
+        )))
     }
 
     async fn confirm_no_hints(

@@ -1,9 +1,31 @@
 //! What a node holds and is no replica of: of epochs that are sealed, all that the placement gives to others.
 
 use super::node::Node;
-use common::cluster::{ClusterState, Extent, ExtentRange, NodeId, Slot, SlotSet};
+use common::cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
 use common::ids::Epoch;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The placement, and the last sealed epoch, by which the node has dropped all that it need not keep.
+#[derive(Clone, Debug, Default)]
+pub struct Collected(Arc<Mutex<Option<(Placement, Epoch)>>>);
+
+impl Collected {
+    pub(super) fn note(&self, state: &ClusterState) {
+        *self.0.lock() = Some((state.placement.clone(), state.sealed));
+    }
+
+    pub(super) fn is_by(&self, state: &ClusterState) -> bool {
+        let collected = self.0.lock();
+        (collected.as_ref()).is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed)
+    }
+
+    /// Whether the node holds nothing but what it is a replica of, and no spans are to be moved to it or from it.
+    pub fn is_settled(&self, state: &ClusterState, node: NodeId) -> bool {
+        self.is_by(state) && !is_busy(state, node)
+    }
+}
 
 /// What a node need not keep of the `stored` epochs by a state. Nothing that a transfer to it is about: that may complete
 /// at any moment.

@@ -14,6 +14,7 @@ mod worker;
 
 pub use balance::Written;
 pub use config::TransferConfig;
+pub use garbage::Collected;
 pub use node::Route;
 pub use repair::Unmendable;
 pub use worker::Transfers;

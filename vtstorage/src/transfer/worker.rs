@@ -3,7 +3,7 @@
 use super::attempt::Failed;
 use super::balance::{Balance, Written};
 use super::config::TransferConfig;
-use super::garbage::is_busy;
+use super::garbage::{Collected, is_busy};
 use super::metrics::TransferMetrics;
 use super::node::{LOOK, Node, Route};
 use super::refetch::Refetch;
@@ -12,8 +12,7 @@ use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
 use crate::hints::Pace;
 use crate::replicas::ReplicaStore;
-use common::cluster::{ClusterState, Placement, Refused, Transfer};
-use common::ids::Epoch;
+use common::cluster::{ClusterState, Refused, Transfer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +29,7 @@ const AT_LATEST: Duration = Duration::from_secs(300);
 pub struct Transfers {
     node: Arc<Node>,
     unmendable: Unmendable,
+    collected: Collected,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -52,13 +52,15 @@ impl Transfers {
             metrics: TransferMetrics::new(),
             extents: RwLock::default(),
         });
+        let collected = Collected::default();
         let tasks = vec![
             tokio::spawn(node.clone().fetch_always()),
-            tokio::spawn(node.clone().collect_always()),
+            tokio::spawn(node.clone().collect_always(collected.clone())),
         ];
         Self {
             node,
             unmendable: Unmendable::default(),
+            collected,
             tasks,
         }
     }
@@ -70,6 +72,11 @@ impl Transfers {
         self.tasks
             .extend([tokio::spawn(repair.run()), tokio::spawn(refetch.run())]);
         self
+    }
+
+    /// Whether this node has dropped what others are replicas of.
+    pub fn collected(&self) -> Collected {
+        self.collected.clone()
     }
 
     /// What no other node can give of what is damaged here.
@@ -134,9 +141,8 @@ impl Node {
     }
 
     /// Drops what is left over, whenever the placement has changed and things have become quiet.
-    async fn collect_always(self: Arc<Self>) {
+    async fn collect_always(self: Arc<Self>, collected: Collected) {
         let mut states = self.cluster.states();
-        let mut collected: Option<(Placement, Epoch)> = None;
         let mut last = Instant::now();
         loop {
             // Whether it changes or not, it is looked at again; when the consensus has ended, it never does.
@@ -146,17 +152,15 @@ impl Node {
             let Some(state) = states.borrow_and_update().clone() else {
                 continue;
             };
-            let is_done = collected
-                .as_ref()
-                .is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed);
             // Each drop rewrites all blocks that hold some of it: one after all moves costs less than one after each.
             let waits = is_busy(&state, self.cluster.id()) && last.elapsed() < AT_LATEST;
-            if is_done || waits {
+            if collected.is_by(&state) || waits {
                 continue;
             }
             match self.collect().await {
                 Ok(()) => {
-                    (collected, last) = (Some((state.placement.clone(), state.sealed)), Instant::now());
+                    collected.note(&state);
+                    last = Instant::now();
                 }
                 Err(why) => {
                     tracing::debug!(%why, "what others are replicas of is dropped later");

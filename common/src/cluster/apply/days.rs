@@ -1,12 +1,13 @@
 //! What commands about the days that are kept mean. Pure, as [`crate::cluster::apply`] is.
 //!
 //! Two things delete days: age, counted from the day that the storage nodes agree on, and disks without room. The later of
-//! both is [`ClusterState::oldest_day`]. Days before it pass through the bin.
+//! both is [`ClusterState::oldest_day`]. Days before it pass through the bin. Tenants with days of their own follow each change.
 
 use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::Refused;
-use crate::cluster::{Bin, ClusterState, Level};
+use crate::cluster::{Bin, ClusterState, Level, ListedTenants, TenantChange};
 use crate::date::Date;
+use std::sync::Arc;
 
 /// Gives up days for want of room.
 pub(super) fn keep_from(state: &mut ClusterState, day: u32) -> Result<Vec<Event>, Refused> {
@@ -54,6 +55,24 @@ pub(super) fn recount(state: &mut ClusterState) -> Vec<Event> {
     set_oldest(state, oldest)
 }
 
+/// Gives a tenant another retention or quota, or does what follows from its quota.
+pub(super) fn change_tenant(state: &mut ClusterState, change: &TenantChange) -> Result<Vec<Event>, Refused> {
+    let mut tenants = ListedTenants::clone(&state.tenants);
+    let changed = tenants.change(change, &state.general_days());
+    changed.map_err(Refused::BadSettings)?;
+    Ok(set_tenants(state, tenants))
+}
+
+/// Has them follow the general days.
+fn set_tenants(state: &mut ClusterState, mut tenants: ListedTenants) -> Vec<Event> {
+    tenants.follow(&state.general_days());
+    if tenants == *state.tenants {
+        return Vec::new();
+    }
+    state.tenants = Arc::new(tenants);
+    vec![Event::TenantsChanged]
+}
+
 fn wrong_day(day: u32, today: u32) -> Refused {
     Refused::WrongDay {
         day: Date(day).to_string(),
@@ -70,11 +89,12 @@ fn set_with_room(state: &mut ClusterState, day: u32) -> Vec<Event> {
     }
 }
 
-/// Ages or empties the bin.
-pub(super) fn change_bin(state: &mut ClusterState, change: impl FnOnce(&mut Bin)) -> Vec<Event> {
-    let before = state.bin.clone();
+/// Ages or empties all bins.
+pub(super) fn change_bin(state: &mut ClusterState, change: impl Fn(&mut Bin)) -> Vec<Event> {
+    let (before, mut tenants) = (state.bin.clone(), ListedTenants::clone(&state.tenants));
     change(&mut state.bin);
-    let is_changed = state.bin != before;
+    tenants.change_bins(change);
+    let is_changed = !set_tenants(state, tenants).is_empty() || state.bin != before;
     if is_changed {
         forget_history(state);
     }
@@ -82,16 +102,18 @@ pub(super) fn change_bin(state: &mut ClusterState, change: impl FnOnce(&mut Bin)
 }
 
 fn set_oldest(state: &mut ClusterState, day: u32) -> Vec<Event> {
-    if day == state.oldest_day {
-        return Vec::new();
-    }
     let was = std::mem::replace(&mut state.oldest_day, day);
     // Members of earlier releases delete at once, and all have to have the same spans.
     if state.level >= Level::BIN {
         state.bin.follow(was, day, day == state.oldest_day_with_room);
     }
-    forget_history(state);
-    vec![Event::OldestDay(day)]
+    let mut events = when(was != day, Event::OldestDay(day));
+    let tenants = ListedTenants::clone(&state.tenants);
+    events.extend(set_tenants(state, tenants));
+    if !events.is_empty() {
+        forget_history(state);
+    }
+    events
 }
 
 /// Drops the entries of the history of which nothing is left, not even in the bin: without them nobody would know who has its days.
@@ -207,6 +229,25 @@ mod tests {
         assert_eq!(stored(&mut state, &[keep(1), empty(TODAY - 6)]), (TODAY - 6, 2));
         assert_eq!(stored(&mut state, &[empty(u32::MAX)]), (TODAY - 2, 1));
         assert_eq!(apply(&mut state, &empty(u32::MAX)).unwrap().events, []);
+    }
+
+    #[test]
+    fn days_and_their_history_stay_while_any_tenant_keeps_them() {
+        let own = |days| {
+            let policy = crate::cluster::TenantPolicy {
+                retention_days: days,
+                ..Default::default()
+            };
+            let tenant = crate::ids::TenantId(1);
+            Command::Tenant(TenantChange::Set { tenant, policy })
+        };
+        let empty = || Command::EmptyBin { before: u32::MAX };
+        let mut state = moved(Level::TENANTS);
+        assert_eq!(stored(&mut state, &[own(Some(30)), keep(1), empty()]), (TODAY - 30, 2));
+        assert_eq!(stored(&mut state, &[today(TODAY + 1), empty()]), (TODAY - 29, 2));
+        assert_eq!(stored(&mut state, &[own(None)]), (TODAY - 29, 2));
+        assert_eq!(stored(&mut state, &[empty()]), (TODAY - 1, 1));
+        assert!(state.unwrap().tenants.is_empty());
     }
 
     #[test]

@@ -36,6 +36,8 @@ impl Command {
             Self::TellFlags { .. } | Self::AskLimit { .. } => false,
             // Whoever ordered or withdrew it was told that it failed.
             Self::Erase(_) => false,
+            // The same of a retention or a quota, and the tenant may store less by now.
+            Self::Tenant(_) => false,
             // It is tried until there is a cluster.
             Self::Init { .. } => true,
             // The node could not be asked whether it keeps hints, and may be dead by then.

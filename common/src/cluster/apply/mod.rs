@@ -154,6 +154,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Ref
         Command::AdmitLoss { version, last_day } => Ok(admit_loss(state, *version, *last_day)),
         Command::Reunite { part, last_day } => reunite(state, part, *last_day),
         Command::Erase(change) => erasures::change(state, change),
+        Command::Tenant(change) => days::change_tenant(state, change),
         Command::TakeDuty(taken) => Ok(duty::take(state, taken)),
         command => change_moves(state, command),
     }

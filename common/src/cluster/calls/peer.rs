@@ -1,7 +1,8 @@
-//! What storage nodes ask of each other about hints, and for transfers.
+//! What storage nodes ask of each other about hints, for transfers, and for quotas.
 
-use crate::cluster::{Extent, NodeId, ReplicaWrite, Slot, SlotDigest, StorageNode};
+use crate::cluster::{DayStocks, Extent, NodeId, ReplicaWrite, Slot, SlotDigest, StorageNode};
 use crate::contract::WriteError;
+use crate::ids::TenantId;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use std::collections::BTreeMap;
@@ -14,6 +15,14 @@ pub struct HintCount {
     pub hints: u64,
     /// Bytes of their payloads
     pub bytes: u64,
+}
+
+/// What a node stores of some tenants.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct NodeStock {
+    pub tenants: BTreeMap<TenantId, DayStocks>,
+    /// It holds nothing but what it is a replica of, and no spans are to be moved to it or from it
+    pub is_settled: bool,
 }
 
 /// Which spans of an extent a node asks for.
@@ -71,4 +80,14 @@ pub trait PeerNode: StorageNode {
     /// # Errors
     /// When it is no replica of all of it, out of sync, or cannot read it.
     async fn pull(&self, pull: Pull) -> Result<Pulls, WriteError>;
+
+    /// What the node stores of these tenants, also in their bins.
+    ///
+    /// # Errors
+    /// When it cannot tell.
+    async fn stored(&self, _tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
+        Err(WriteError::Unavailable(
+            "the node does not count what tenants store".into(),
+        ))
+    }
 }

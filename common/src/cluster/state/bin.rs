@@ -67,6 +67,11 @@ impl Bin {
         self.lots.iter().any(|lot| lot.is_for_room)
     }
 
+    /// Whether [`Self::empty_before`] would give up any.
+    pub fn has_days_before(&self, day: u32) -> bool {
+        self.lots.first().is_some_and(|lot| lot.days.start < day)
+    }
+
     /// The first day that has to be on the disk, where `first_shown` is the first one that queries see.
     pub fn gone_before(&self, first_shown: u32) -> u32 {
         self.lots.first().map_or(first_shown, |lot| lot.days.start)

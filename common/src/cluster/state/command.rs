@@ -2,7 +2,7 @@
 
 use crate::cluster::{
     AskedLimit, BinTime, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, Level, MembersKey, Move, NewMember,
-    NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet,
+    NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet, TenantChange,
 };
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
@@ -117,7 +117,7 @@ pub enum Command {
     KeepAgainFrom(u32),
     /// Time has passed for the days in the bin: those whose time is over are deleted.
     AgeBin(BinTime),
-    /// Days in the bin before this one are deleted before their time: a disk needs their space, or an operator says so.
+    /// Days in the bins before this one are deleted before their time: a disk needs their space, or an operator says so.
     EmptyBin { before: u32 },
     /// Age is counted from this day.
     SetToday {
@@ -175,6 +175,8 @@ pub enum Command {
     TakeDuty(Duty),
     /// Somebody orders an erasure, or an order comes a step further.
     Erase(ErasureChange),
+    /// An operator gives a tenant a retention or a quota, or something follows from its quota.
+    Tenant(TenantChange),
     /// Changes nothing: whoever gets its answer knows the version that all before it have come to.
     Barrier,
     /// Commands up to this level may be proposed from now on: all of these members understand them, and there are no others.
@@ -207,6 +209,7 @@ impl Command {
             | Self::SetCrowded { .. } => Level::GUARDED,
             Self::AgeBin(_) | Self::EmptyBin { .. } => Level::BIN,
             Self::Erase(_) => Level::ERASURE,
+            Self::Tenant(_) => Level::TENANTS,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

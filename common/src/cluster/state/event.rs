@@ -92,6 +92,8 @@ pub enum Event {
     LossAdmitted,
     /// There is another order to erase, or one has come a step further
     ErasuresChanged,
+    /// A tenant has another retention or quota, or sees other days
+    TenantsChanged,
     /// What only a leader of a later release knows
     #[serde(untagged)]
     Newer(serde_json::Value),

@@ -21,10 +21,12 @@ impl Level {
     pub const GUARDED: Self = Self(4);
     /// Days that are no longer kept stay in the bin for a while.
     pub const BIN: Self = Self(5);
-    /// Spans can be erased.
+    /// Spans can be erased, and nodes add events to spans that come apart from them.
     pub const ERASURE: Self = Self(6);
+    /// Tenants can have a retention and a quota of their own.
+    pub const TENANTS: Self = Self(7);
     /// What this program understands.
-    pub const NEWEST: Self = Self::ERASURE;
+    pub const NEWEST: Self = Self::TENANTS;
 }
 
 impl Default for Level {

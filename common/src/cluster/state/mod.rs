@@ -12,6 +12,7 @@ pub(super) mod members_key;
 pub(super) mod part;
 pub(super) mod refused;
 pub(super) mod settings;
+pub(super) mod tenants;
 pub(super) mod transfer;
 pub(super) mod waiting;
 
@@ -22,6 +23,7 @@ use erasure::Erasures;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tenants::{GeneralDays, ListedTenants};
 
 /// From an epoch on, a slot's spans lie on these nodes, until the next entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -136,7 +138,7 @@ pub struct ClusterState {
     pub members: BTreeMap<NodeId, Member>,
     pub placement: Placement,
     /// The first day (days since 1970-01-01, UTC) whose spans are shown: no day before it is young enough, and has room on all
-    /// disks
+    /// disks. Those in `tenants` have their own
     pub oldest_day: u32,
     /// The days before it that are still on the disks. A matter of the storage nodes: others see an empty one
     #[serde(default)]
@@ -151,7 +153,7 @@ pub struct ClusterState {
     /// A matter of the storage nodes: others see none
     #[serde(default)]
     pub transfers: Transfers,
-    /// What all members understand. It never goes back. A matter of the storage nodes: others see the first one
+    /// What all members understand. It never goes back
     #[serde(default)]
     pub level: Level,
     /// A matter of the storage nodes: others see nothing of it
@@ -181,6 +183,9 @@ pub struct ClusterState {
     /// A matter of the storage nodes: others see none, and ask for them
     #[serde(default)]
     pub erasures: Arc<Erasures>,
+    /// Those with a retention or a quota of their own
+    #[serde(default)]
+    pub tenants: Arc<ListedTenants>,
 }
 
 impl ClusterState {
@@ -207,6 +212,7 @@ impl ClusterState {
             reunited: BTreeSet::new(),
             members_key: None,
             erasures: Arc::default(),
+            tenants: Arc::default(),
         }
     }
 
@@ -214,9 +220,37 @@ impl ClusterState {
         self.members.get(&id)
     }
 
-    /// The first day that has to be on the disks: the first one of the bin, or else the first one that is shown.
+    /// The first day that has to be on the disks, for any tenant: the first one of a bin, or else the first one that is shown.
     pub fn gone_before(&self) -> u32 {
-        self.bin.gone_before(self.oldest_day)
+        let listed = self.tenants.iter().map(|(_, days)| days.gone_before());
+        listed.fold(self.bin.gone_before(self.oldest_day), u32::min)
+    }
+
+    /// The first day that any tenant sees.
+    pub fn first_day_of_any(&self) -> u32 {
+        let listed = self.tenants.iter().map(|(_, days)| days.first_day);
+        listed.fold(self.oldest_day, u32::min)
+    }
+
+    /// The first day that all tenants see: nothing from it on is in a bin.
+    pub fn first_day_of_all(&self) -> u32 {
+        let listed = self.tenants.iter().map(|(_, days)| days.first_day);
+        listed.fold(self.oldest_day, u32::max)
+    }
+
+    /// The general bin, and those of tenants.
+    pub fn bins(&self) -> impl Iterator<Item = &Bin> + Clone {
+        std::iter::once(&self.bin).chain(self.tenants.bins())
+    }
+
+    /// The days of tenants that are not listed.
+    pub fn general_days(&self) -> GeneralDays {
+        GeneralDays {
+            today: self.today,
+            first_day: self.oldest_day,
+            first_with_room: self.oldest_day_with_room,
+            bin: self.bin.clone(),
+        }
     }
 
     /// Whether nodes are named in the state before they keep hints.

@@ -19,22 +19,28 @@ pub(super) struct BinReconciler {
 
 impl BinReconciler {
     pub(super) async fn step(&mut self, core: &Core, state: &ClusterState) {
-        if let Some(time) = self.next(&state.bin, core.store.bin_period(), UnixNanos::now())
+        let due = self.next(state.bins(), core.store.bin_period(), UnixNanos::now());
+        if let Some(time) = due
             && let Err(error) = core.proposer.propose(Command::AgeBin(time)).await
         {
             tracing::info!(%error, "the time of days in the bin is not counted yet; it is tried again");
         }
     }
 
-    fn next(&mut self, bin: &Bin, period: Duration, clock: UnixNanos) -> Option<BinTime> {
-        let Some(due) = bin.due_in() else {
+    fn next<'b>(
+        &mut self,
+        bins: impl Iterator<Item = &'b Bin> + Clone,
+        period: Duration,
+        clock: UnixNanos,
+    ) -> Option<BinTime> {
+        let Some(due) = bins.clone().filter_map(Bin::due_in).min() else {
             self.aged = None;
             return None;
         };
         let aged = self.aged.get_or_insert_with(Instant::now);
         let time = BinTime::new(aged.elapsed().as_secs(), period, clock);
         // The cluster was off: people are to see at once until when the days stay now.
-        let mut stays = bin.lots().iter().filter_map(|lot| lot.stay);
+        let mut stays = bins.flat_map(Bin::lots).filter_map(|lot| lot.stay);
         let is_stale =
             stays.any(|stay| time.clock.saturating_add(stay.left_seconds) > stay.until.saturating_add(2 * ROUND));
         (time.passed >= due.min(ROUND) || is_stale).then(|| {
@@ -55,7 +61,7 @@ mod tests {
     async fn lead(bin: &mut Bin, from: u64, seconds: u64) -> Option<u64> {
         let mut leader = BinReconciler::default();
         for second in 0..seconds {
-            if let Some(time) = leader.next(bin, PERIOD, UnixNanos::from_secs(from + second)) {
+            if let Some(time) = leader.next([&*bin].into_iter(), PERIOD, UnixNanos::from_secs(from + second)) {
                 bin.age(time);
             }
             if bin.lots().is_empty() {

@@ -200,8 +200,8 @@ fn news(core: &Core, state: &ClusterState) -> Option<Command> {
         });
     }
     // Before anything is moved or given up for want of room.
-    let before = core.store.bin_needed_before().min(state.oldest_day);
-    if before > state.gone_before() {
+    let before = core.store.bin_needed_before();
+    if state.bins().any(|bin| bin.has_days_before(before)) {
         return Some(Command::EmptyBin { before });
     }
     let full = core.store.full();
@@ -235,7 +235,7 @@ fn days_without_room(core: &Core, state: &ClusterState) -> Option<Command> {
     let day = core.store.first_day_with_room();
     // Until all nodes know how to take slots from one without room, days make room as in earlier releases.
     let has_to = || state.level < Level::GUARDED || must_drop_days(state, &reports, core.id());
-    (day > state.oldest_day && has_to()).then_some(Command::SetOldestDay(day))
+    (day > state.first_day_of_any() && has_to()).then_some(Command::SetOldestDay(day))
 }
 
 /// Where the cluster knows others than this node was started with.

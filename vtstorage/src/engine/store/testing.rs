@@ -245,7 +245,7 @@ pub(crate) fn assert_sound(engine: &Engine) {
     let view = engine.stored_view();
     let meta = entries(engine, families::META)
         .into_iter()
-        .filter(|(key, _)| key[0] != b'm');
+        .filter(|(key, _)| ![b'm', keys::QUERY_CPU].contains(&key[0]));
     let states = view.partitions().map(|p| {
         (
             keys::partition(p.day).to_vec(),

@@ -149,8 +149,9 @@ impl Export {
     fn whole_block(&self, view: &View, block: &StoredBlock) -> Result<(), Stop> {
         let current = view.current_rows_of_block(block);
         let block = block.open()?;
-        let mut tenants = block.header.tenants.iter();
-        tenants.try_for_each(|tenant| self.block(&block, TenantId(tenant.tenant), current.as_ref()))
+        let tenants = block.header.tenants.iter().map(|of| TenantId(of.tenant));
+        let mut kept = tenants.filter(|tenant| view.keeps(*tenant, block.day));
+        kept.try_for_each(|tenant| self.block(&block, tenant, current.as_ref()))
     }
 
     fn block(&self, block: &Block, tenant: TenantId, current: Option<&RowSet>) -> Result<(), Stop> {

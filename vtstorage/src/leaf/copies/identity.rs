@@ -90,7 +90,8 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
         if let Some(current) = view.current_rows_of_block(block) {
             rows.restrict(current);
         }
-        for tenant in &block.summary.tenants {
+        let tenants = block.summary.tenants.iter();
+        for tenant in tenants.filter(|tenant| view.keeps(**tenant, block.day)) {
             let mut want = match extent.of_block(block.epoch(), *tenant, &mut rows)? {
                 KeptRows::Nothing => continue,
                 KeptRows::All => RowSet::of_range(rows.rows(), rows.tenant_rows(*tenant)),

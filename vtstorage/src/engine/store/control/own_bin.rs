@@ -1,6 +1,6 @@
 //! The bin of a store that is alone, as it is written down beside the data. The nodes of a cluster agree on theirs instead.
 
-use common::cluster::{Bin, BinTime};
+use common::cluster::{Bin, BinTime, GeneralDays, ListedTenants};
 use common::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -36,27 +36,30 @@ impl Default for BinRecord {
 #[derive(Debug, Default)]
 pub(crate) struct OwnBin {
     pub(crate) record: BinRecord,
+    /// Those with days of their own. They have a record beside it: see `own_tenants`
+    pub(crate) tenants: ListedTenants,
     /// Up to which uptime the bin is aged
     aged: Duration,
     /// What is on the disk, and since which uptime
-    written: (BinRecord, Duration),
+    written: (BinRecord, ListedTenants, Duration),
 }
 
 impl OwnBin {
     /// Goes on with what was written down. What a later release has written counts as nothing: then days stay longer.
-    pub(crate) fn recalled(bytes: Option<&[u8]>, uptime: Duration) -> Self {
+    pub(crate) fn recalled(bytes: Option<&[u8]>, tenants: ListedTenants, uptime: Duration) -> Self {
         let record = bytes.and_then(|bytes| serde_json::from_slice::<BinRecord>(bytes).ok());
         let record = record.filter(|record| record.format == FORMAT).unwrap_or_default();
         Self {
-            written: (record.clone(), uptime),
+            written: (record.clone(), tenants.clone(), uptime),
             record,
+            tenants,
             aged: uptime,
         }
     }
 
     /// Has days go into the bin, or out of it. `by_age` is the first one that is young enough, `oldest` the first that there are
     /// spans of.
-    pub(crate) fn follow(&mut self, by_age: u32, oldest: Option<u32>) {
+    pub(crate) fn follow(&mut self, by_age: u32, oldest: Option<u32>, today: Option<u32>) {
         let (record, oldest) = (&mut self.record, oldest.unwrap_or(u32::MAX));
         if oldest >= record.first_with_room {
             // They are deleted: late spans of those days are taken again, as far as there is room.
@@ -66,26 +69,51 @@ impl OwnBin {
         let was = std::mem::replace(&mut record.first_day, first_day);
         record.bin.follow(was, first_day, first_day == record.first_with_room);
         record.bin.empty_before(oldest);
+        let general = self.general(today);
+        self.tenants.follow(&general);
+    }
+
+    /// The days of tenants that are not listed.
+    pub(crate) fn general(&self, today: Option<u32>) -> GeneralDays {
+        GeneralDays {
+            today,
+            first_day: self.record.first_day,
+            first_with_room: self.record.first_with_room,
+            bin: self.record.bin.clone(),
+        }
+    }
+
+    /// Ages or empties all bins.
+    pub(crate) fn change_bins(&mut self, change: impl Fn(&mut Bin)) {
+        change(&mut self.record.bin);
+        self.tenants.change_bins(change);
     }
 
     /// Lets the time pass that the process has run since the last call.
     pub(crate) fn age(&mut self, uptime: Duration, period: Duration, clock: UnixNanos) {
         let passed = uptime.saturating_sub(self.aged).as_secs();
         self.aged += Duration::from_secs(passed);
-        self.record.bin.age(BinTime::new(passed, period, clock));
+        self.change_bins(|bin| bin.age(BinTime::new(passed, period, clock)));
     }
 
     /// Whether the next start would miss something. That the first day has become a later one it finds out by itself.
     pub(crate) fn is_to_be_written(&self, uptime: Duration) -> bool {
-        let ((written, since), record) = (&self.written, &self.record);
+        let ((written, tenants, since), record) = (&self.written, &self.record);
+        let stored = |tenants: &ListedTenants| {
+            let of = tenants.iter();
+            of.map(|(tenant, days)| (tenant, days.gone_before()))
+                .collect::<Vec<_>>()
+        };
+        let has_aged = record.bin != written.bin || self.tenants != *tenants;
         let days = |record: &BinRecord| record.bin.lots().iter().map(|lot| lot.days.clone()).collect::<Vec<_>>();
         days(record) != days(written)
             || record.first_day < written.first_day
             || record.first_with_room != written.first_with_room
-            || (record.bin != written.bin && uptime.saturating_sub(*since) >= WRITE_AGAIN)
+            || stored(&self.tenants) != stored(tenants)
+            || (has_aged && uptime.saturating_sub(*since) >= WRITE_AGAIN)
     }
 
     pub(crate) fn note_written(&mut self, uptime: Duration) {
-        self.written = (self.record.clone(), uptime);
+        self.written = (self.record.clone(), self.tenants.clone(), uptime);
     }
 }

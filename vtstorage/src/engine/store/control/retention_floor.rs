@@ -1,8 +1,12 @@
 //! The first day that is shown, and the bin before it. The nodes of a cluster agree on both: a node without room for a day does not
 //! drop it alone, as its replicas would have other spans than it, but asks the cluster to keep less; then all nodes drop it.
+//!
+//! Tenants may have days of their own. What concerns whole partitions goes by the tenant that keeps most.
 
-use common::cluster::Bin;
+use crate::engine::store::policy::first_days::FirstDays;
+use common::cluster::{Bin, ListedTenants, TenantDays};
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 /// What is kept, and what there is room for here. Days count from 1970-01-01, UTC.
@@ -20,27 +24,57 @@ pub(crate) struct RetentionFloor {
 #[derive(Debug, Default)]
 struct Kept {
     is_agreed: bool,
-    first_day: u32,
+    /// Of tenants that are not listed
     bin: Bin,
+    tenants: Arc<ListedTenants>,
+    shown: Arc<FirstDays>,
+    stored: Arc<FirstDays>,
 }
 
 impl Kept {
-    fn gone_before(&self) -> u32 {
-        self.bin.gone_before(self.first_day)
+    fn new(is_agreed: bool, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) -> Self {
+        Self {
+            is_agreed,
+            shown: FirstDays::new(first_day, &tenants, |days| days.first_day).into(),
+            stored: FirstDays::new(bin.gone_before(first_day), &tenants, TenantDays::gone_before).into(),
+            bin,
+            tenants,
+        }
     }
 }
 
 impl RetentionFloor {
-    /// The first day that queries see.
+    /// The first day that queries of any tenant see.
     pub(crate) fn first_day(&self) -> u32 {
-        self.kept.lock().first_day
+        self.kept.lock().shown.earliest()
     }
 
-    /// The first day that has to be on the disk.
+    /// The first day that has to be on the disk, for any tenant.
     pub(crate) fn gone_before(&self) -> u32 {
-        self.kept.lock().gone_before()
+        self.kept.lock().stored.earliest()
     }
 
+    /// As [`Self::first_day`], of each tenant.
+    pub(crate) fn shown(&self) -> Arc<FirstDays> {
+        self.kept.lock().shown.clone()
+    }
+
+    /// As [`Self::gone_before`], of each tenant.
+    pub(crate) fn stored(&self) -> Arc<FirstDays> {
+        self.kept.lock().stored.clone()
+    }
+
+    pub(crate) fn tenants(&self) -> Arc<ListedTenants> {
+        self.kept.lock().tenants.clone()
+    }
+
+    /// Whether a limit of a disk has put days into any bin.
+    pub(crate) fn has_days_for_room(&self) -> bool {
+        let kept = self.kept.lock();
+        kept.bin.has_days_for_room() || kept.tenants.bins().any(Bin::has_days_for_room)
+    }
+
+    /// Of tenants that are not listed.
     pub(crate) fn bin(&self) -> Bin {
         self.kept.lock().bin.clone()
     }
@@ -51,21 +85,13 @@ impl RetentionFloor {
     }
 
     /// The cluster shows this day and later ones, and has those before it in this bin.
-    pub(crate) fn agree(&self, first_day: u32, bin: Bin) {
-        self.set(Kept {
-            is_agreed: true,
-            first_day,
-            bin,
-        });
+    pub(crate) fn agree(&self, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) {
+        self.set(Kept::new(true, first_day, bin, tenants));
     }
 
     /// The same of a store that is alone. It has no say once a cluster has spoken.
-    pub(crate) fn decide(&self, first_day: u32, bin: Bin) {
-        self.set(Kept {
-            is_agreed: false,
-            first_day,
-            bin,
-        });
+    pub(crate) fn decide(&self, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) {
+        self.set(Kept::new(false, first_day, bin, tenants));
     }
 
     fn set(&self, next: Kept) {
@@ -74,7 +100,7 @@ impl RetentionFloor {
             return;
         }
         // The first that is said after a start is no change.
-        if kept.first_day > 0 && (kept.first_day, kept.gone_before()) != (next.first_day, next.gone_before()) {
+        if kept.shown.general() > 0 && (&kept.shown, &kept.stored) != (&next.shown, &next.stored) {
             self.is_changed.store(true, Ordering::Release);
         }
         *kept = next;

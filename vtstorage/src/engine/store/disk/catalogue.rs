@@ -73,6 +73,13 @@ impl Catalogue {
         }
     }
 
+    /// Those that it has names of.
+    pub(crate) fn tenants(&self) -> Vec<TenantId> {
+        let tenants = self.tenants.read();
+        let named = tenants.iter().filter(|(_, services)| !services.is_empty());
+        named.map(|(tenant, _)| *tenant).collect()
+    }
+
     /// All service names of a tenant, ascending.
     pub fn services(&self, tenant: TenantId) -> Vec<Arc<str>> {
         self.tenants

@@ -34,6 +34,26 @@ impl Rocks {
         Ok(days)
     }
 
+    /// Notes whether files of a day may hold spans that their tenant no longer keeps.
+    pub(crate) fn note_unreclaimed(&self, day: u32, may_hold: bool) -> Result<(), StorageError> {
+        let (meta, mut batch) = (self.family(families::META)?, WriteBatch::default());
+        match may_hold {
+            true => batch.put_cf(&meta, keys::unreclaimed(day), []),
+            false => batch.delete_cf(&meta, keys::unreclaimed(day)),
+        }
+        self.write(batch)
+    }
+
+    /// The days that are noted so.
+    pub(crate) fn unreclaimed(&self) -> Result<Vec<u32>, StorageError> {
+        let mut days = Vec::new();
+        self.scan(families::META, &[keys::UNRECLAIMED], |key, _| {
+            days.extend(keys::unreclaimed_day(key));
+            Ok(())
+        })?;
+        Ok(days)
+    }
+
     /// Compacts a family, if there is one, into one level: there nothing lies below a deletion.
     pub(crate) fn scour(&self, name: &str) -> Result<(), StorageError> {
         let Some(family) = self.db().cf_handle(name) else {

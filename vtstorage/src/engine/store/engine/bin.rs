@@ -3,7 +3,7 @@
 use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
-use crate::engine::store::control::own_bin::BinRecord;
+use crate::engine::store::control::own_bin::OwnBin;
 use crate::engine::store::memory::view::View;
 use common::cluster::{Bin, BinFigures, Lot};
 use common::config::Period;
@@ -14,7 +14,7 @@ impl Engine {
     /// belong when they are brought back.
     pub fn stored_view(&self) -> View {
         let mut view = self.inner.heads.view();
-        view.keep_from(self.inner.retention_floor.gone_before());
+        view.keep_from_each(self.inner.retention_floor.stored());
         view
     }
 
@@ -38,7 +38,7 @@ impl Engine {
         self.inner.end_of_stay(lot)
     }
 
-    /// How many spans there are of these days, whether they are shown or not.
+    /// How many spans there are of these days, whether they are shown or not: of tenants with the general retention.
     pub fn spans_of(&self, days: &Range<u32>) -> u64 {
         self.inner.spans_by_day(days).values().sum()
     }
@@ -58,7 +58,8 @@ impl Engine {
     /// # Errors
     /// When the disk fails.
     pub async fn empty_bin(&self, before: u32) -> Result<(), StorageError> {
-        self.change_bin(move |record| record.bin.empty_before(before)).await
+        self.change_bin(move |own| own.change_bins(|bin| bin.empty_before(before)))
+            .await
     }
 
     /// An operator has a store that is alone show the days from this one on again, which a limit of its disk has put into the bin.
@@ -66,11 +67,11 @@ impl Engine {
     /// # Errors
     /// When the disk fails.
     pub async fn keep_again_from(&self, day: u32) -> Result<(), StorageError> {
-        self.change_bin(move |record| record.first_with_room = record.first_with_room.min(day))
+        self.change_bin(move |own| own.record.first_with_room = own.record.first_with_room.min(day))
             .await
     }
 
-    async fn change_bin(&self, change: impl FnOnce(&mut BinRecord) + Send + 'static) -> Result<(), StorageError> {
+    async fn change_bin(&self, change: impl FnOnce(&mut OwnBin) + Send + 'static) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || inner.keep_bin(change)).await?;
         self.maintain().await

@@ -6,6 +6,7 @@ use crate::engine::store::control::background::blocking;
 use crate::engine::store::disk::damage_record::Damaged;
 use crate::engine::store::memory::view::View;
 use common::cluster::Extent;
+use common::ids::TenantId;
 use common::time::TimeRange;
 
 impl Engine {
@@ -24,10 +25,10 @@ impl Engine {
         self.inner.damages.concern(range, extent)
     }
 
-    /// What queries see now, and whether of what is asked for something is missing in it. Damage in the bin is none of theirs.
-    pub fn view_of(&self, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
-        let (mut view, lacks) = self.stored_view_of(self.kept_of(range), extent);
-        view.keep_from(self.inner.retention_floor.first_day());
+    /// What queries of a tenant see now, and whether of what is asked for something is missing in it. Damage in the bin is none of theirs.
+    pub fn view_of(&self, tenant: TenantId, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
+        let (mut view, lacks) = self.stored_view_of(self.kept_of(tenant, range), extent);
+        view.keep_from(self.first_day_of(tenant));
         (view, lacks)
     }
 

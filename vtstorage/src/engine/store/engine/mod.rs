@@ -275,6 +275,7 @@ impl Engine {
         blocking(move || {
             inner.purge()?;
             inner.rocks.flush_all()?;
+            inner.reclaim_events()?;
             inner.publish();
             Ok(())
         })

@@ -7,10 +7,12 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::hints::HintStore;
 use crate::engine::store::upkeep::discard::rows_within;
-use common::cluster::{Bin, Extent, Placement, ReplicaWrite};
+use common::cluster::{Bin, Extent, ListedTenants, Placement, ReplicaWrite};
 use common::contract::WriteError;
+use common::ids::TenantId;
 use common::span::repeats::Sameness;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use std::sync::Arc;
 
 impl Engine {
     /// Stores a node's part of clients' requests under its placement epoch; whether that is still open is for the caller
@@ -69,15 +71,15 @@ impl Engine {
         blocking(move || rows_within(&view, &extent)).await
     }
 
-    /// As [`Self::keep_days`] with an empty bin.
+    /// As [`Self::keep_days`] with an empty bin, for all tenants alike.
     pub fn keep_from(&self, day: u32, today: Option<u32>) {
-        self.keep_days(day, Bin::default(), today);
+        self.keep_days(day, Bin::default(), Arc::default(), today);
     }
 
     /// The cluster keeps this day and later ones, and counts age from `today` if it has agreed on that. Earlier days are out
-    /// of sight at once, and soon deleted unless they are in the bin.
-    pub fn keep_days(&self, day: u32, bin: Bin, today: Option<u32>) {
-        self.inner.retention_floor.agree(day, bin);
+    /// of sight at once, and soon deleted unless they are in the bin. Listed tenants have their own.
+    pub fn keep_days(&self, day: u32, bin: Bin, tenants: Arc<ListedTenants>, today: Option<u32>) {
+        self.inner.retention_floor.agree(day, bin, tenants);
         self.inner.day.set(today);
     }
 
@@ -86,9 +88,9 @@ impl Engine {
         self.inner.retention_floor.first_with_room()
     }
 
-    /// The part of a range of time that is shown.
-    pub fn kept_of(&self, range: TimeRange) -> TimeRange {
-        let start = u64::from(self.inner.retention_floor.first_day()) * NANOS_PER_DAY;
+    /// The part of a range of time that a tenant sees.
+    pub fn kept_of(&self, tenant: TenantId, range: TimeRange) -> TimeRange {
+        let start = u64::from(self.first_day_of(tenant)) * NANOS_PER_DAY;
         TimeRange::new(range.start.max(UnixNanos(start)), range.end)
     }
 }

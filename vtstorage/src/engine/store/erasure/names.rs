@@ -20,7 +20,7 @@ use std::sync::Arc;
 type Names = HashSet<(Arc<str>, SpanName)>;
 
 impl StoreInner {
-    pub(super) fn forget_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
+    pub(crate) fn forget_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
         let of_day = || self.heads.partitions().get(&day).cloned();
         let Some(view) = of_day() else { return Ok(()) };
         let names_of = |service: Arc<str>| {

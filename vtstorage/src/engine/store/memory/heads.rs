@@ -160,7 +160,7 @@ impl Heads {
         })
     }
 
-    /// Gives out a WAL sequence. Only within [`Self::append`], which holds the gate.
+    /// Gives out a WAL sequence. Only within [`Self::append`] and [`Self::amend`], which hold the gate.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
@@ -184,6 +184,26 @@ impl Heads {
             true => Settled::default(),
             false => settle(&batch, &suspects),
         };
+        self.show(&mut recent, Some(batch), wal_bytes, settled)
+    }
+
+    /// Puts other spans in the place of stored ones, while no batch enters. `settle` logs them.
+    pub(crate) fn amend<E>(&self, settle: impl FnOnce() -> Result<Settled, E>) -> Result<Appended, E> {
+        let gate = self.gate.read();
+        let mut recent = self.entry.lock();
+        let settled = settle()?;
+        if settled.joined.is_none() {
+            return Ok(Appended { sealed: false });
+        }
+        let pushed = self.show(&mut recent, None, 0, settled);
+        drop((recent, gate));
+        Ok(Appended {
+            sealed: self.tidy(pushed),
+        })
+    }
+
+    /// The gate and the entry are held.
+    fn show(&self, recent: &mut RecentSpans, batch: Option<HeadBatch>, wal_bytes: u64, settled: Settled) -> Pushed {
         if let Some(joined) = &settled.joined {
             // They are in a head now, however long ago their first records came.
             recent.add(&joined.batch);
@@ -193,7 +213,7 @@ impl Heads {
         for (rows, row) in &settled.superseded {
             rows.add(revision, [*row]);
         }
-        let batches = [Some(batch), settled.joined].into_iter().flatten();
+        let batches = [batch, settled.joined].into_iter().flatten();
         self.push(batches, wal_bytes + settled.wal_bytes, revision)
     }
 
@@ -355,6 +375,7 @@ impl Heads {
             partitions: state.partitions.clone(),
             revision: state.revision,
             first_start: 0,
+            first_days: None,
         }
     }
 

@@ -6,6 +6,7 @@ use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::rows::{Revision, RowSet, SupersededRows};
 use crate::engine::store::disk::catalogue::Catalogue;
 use crate::engine::store::disk::partition::Partition;
+use crate::engine::store::policy::first_days::FirstDays;
 use common::ids::{Epoch, TenantId};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::collections::BTreeMap;
@@ -142,6 +143,8 @@ pub struct View {
     pub(crate) revision: Revision,
     /// Spans that start earlier are left out, in nanoseconds: heads have rows of any day
     pub(crate) first_start: u64,
+    /// In a view of all tenants, where they keep different days. Blocks may still have earlier spans: see [`Self::keeps`]
+    pub(crate) first_days: Option<Arc<FirstDays>>,
 }
 
 impl View {
@@ -154,14 +157,24 @@ impl View {
     pub fn current_rows_of_head(&self, head: &HeadBatch) -> Option<RowSet> {
         let rows = head.batch.rows.len() as u32;
         let mut hidden = head.superseded.at(self.revision, rows);
-        if head.min_start < self.first_start {
+        let first_start = self.first_start_of(head.batch.tenant);
+        if head.min_start < first_start {
             let hidden = hidden.get_or_insert_with(|| RowSet::empty(rows));
-            let early = (0..)
-                .zip(&head.batch.rows)
-                .filter(|(_, row)| row.start < self.first_start);
+            let early = (0..).zip(&head.batch.rows).filter(|(_, row)| row.start < first_start);
             early.for_each(|(number, _)| hidden.insert(number));
         }
         Some(hidden?.others())
+    }
+
+    /// Whether a tenant's rows in the blocks of a day count. Those that it no longer keeps are deleted at different times on
+    /// different nodes: whoever copies or compares leaves them out.
+    pub(crate) fn keeps(&self, tenant: TenantId, day: u32) -> bool {
+        self.first_days.as_ref().is_none_or(|first| day >= first.of(tenant))
+    }
+
+    fn first_start_of(&self, tenant: TenantId) -> u64 {
+        let own = self.first_days.as_ref().map_or(0, |first| first.of(tenant));
+        self.first_start.max(u64::from(own).saturating_mul(NANOS_PER_DAY))
     }
 
     /// The blocks of the days that a range of time touches, and no heads.
@@ -172,13 +185,14 @@ impl View {
             partitions: Arc::new(days.collect()),
             revision: self.revision,
             first_start: self.first_start,
+            first_days: self.first_days.clone(),
         }
     }
 
     /// The batches that are not in blocks yet: of all tenants and days, in the order in which they came.
     pub fn batches(&self) -> impl Iterator<Item = &HeadBatch> {
         let all = self.heads.iter().flat_map(HeadList::iter);
-        all.filter(|head| head.max_start >= self.first_start)
+        all.filter(|head| head.max_start >= self.first_start_of(head.batch.tenant))
     }
 
     /// The newest day that there are spans of, in days since 1970-01-01, UTC; 0 where there are none.
@@ -212,6 +226,12 @@ impl View {
             let kept = self.partitions.range(day..);
             self.partitions = Arc::new(kept.map(|(day, view)| (*day, view.clone())).collect());
         }
+    }
+
+    /// Leaves out of each tenant the spans of earlier days than its own.
+    pub(crate) fn keep_from_each(&mut self, first: Arc<FirstDays>) {
+        self.keep_from(first.earliest());
+        self.first_days = Some(first).filter(|first| first.earliest() < first.latest());
     }
 
     /// Leaves out blocks that were made before this one.
@@ -278,6 +298,7 @@ impl View {
             partitions: Arc::new(days.into_iter().map(partition).collect()),
             revision: Revision::FIRST,
             first_start: 0,
+            first_days: None,
         }
     }
 }

@@ -203,7 +203,7 @@ async fn the_bin_of_a_node_is_copied_and_compared_and_not_emptied_alone() {
     let mut bin = Bin::default();
     bin.follow(TODAY - 8, TODAY - 1, false);
     for engine in [&source, &target] {
-        engine.keep_days(TODAY - 1, bin.clone(), Some(TODAY));
+        engine.keep_days(TODAY - 1, bin.clone(), std::sync::Arc::default(), Some(TODAY));
     }
     let writes: Vec<_> = Leaf(&source).export(Extent::all(16)).try_collect().await.unwrap();
     for (number, mut write) in (1..).zip(writes) {

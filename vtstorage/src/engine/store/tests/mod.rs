@@ -4,13 +4,16 @@ mod bin;
 mod checkpoints;
 mod crash;
 mod erasure;
+mod events;
 mod full_disk;
 mod limits;
 mod logs;
+mod long_texts;
 mod merges;
 mod partitions;
 mod repeats;
 mod replicas;
+mod tenants;
 mod world;
 
 use crate::engine::store::engine::Engine;

@@ -347,7 +347,7 @@ async fn spans_that_grew_too_old_on_their_way_are_no_error() {
     )
     .await
     .unwrap();
-    assert_eq!(engine.stats().head_rows, 0);
+    assert_holds(&engine.view(), []);
     let mixed = spans(0, 10, 2).map(|s| if s.trace == 0 { old(s) } else { s });
     store(&engine, &replica(1, [(2, mixed, SlotSet::all(SLOTS))]))
         .await

@@ -95,7 +95,7 @@ impl StoreInner {
     }
 
     /// Replaces a block, unless a merge has meanwhile. Gives the number of rows that are gone.
-    fn replace_without(&self, block: Arc<StoredBlock>, rows: &RowSet) -> Result<u64, StorageError> {
+    pub(crate) fn replace_without(&self, block: Arc<StoredBlock>, rows: &RowSet) -> Result<u64, StorageError> {
         let mut sources = Sources::default();
         let traces = sources.add_block(&block, Some(rows));
         let traces = traces.inspect_err(|e| self.damages.unreadable(&block, e))?;

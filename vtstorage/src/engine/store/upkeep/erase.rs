@@ -78,13 +78,18 @@ impl StoreInner {
                 }
                 looked += 1;
                 tell(looked, all);
-                if self.erasures.has_queries.swap(false, Ordering::Relaxed) {
-                    std::thread::sleep((begun.elapsed() * REST).min(LONGEST_REST));
-                }
+                self.rest_for_queries(begun);
             }
             if is_clean {
                 return Ok(());
             }
+        }
+    }
+
+    /// After the work on one block, if queries have come since the last one.
+    pub(crate) fn rest_for_queries(&self, begun: Instant) {
+        if self.erasures.has_queries.swap(false, Ordering::Relaxed) {
+            std::thread::sleep((begun.elapsed() * REST).min(LONGEST_REST));
         }
     }
 

@@ -59,7 +59,7 @@ impl StoreInner {
             .map_or(0, |limit| limit.first_day_kept);
         let first_shown = self.retention_floor.first_day();
         // Another node of the cluster may have had the days put into the bin already.
-        let spares = first_kept > first_shown || self.retention_floor.bin().has_days_for_room();
+        let spares = first_kept > first_shown || self.retention_floor.has_days_for_room();
         self.hold_waiting_limits(if spares { first_kept.max(first_shown) } else { 0 })
     }
 

@@ -8,7 +8,9 @@ use crate::engine::store::policy::space::{Bounds, DaySize, Usage, Useless};
 use crate::engine::store::setup::disk_space::DiskSpace;
 use common::cluster::Room;
 use common::date::Date;
+use common::ids::TenantId;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// To drop a day takes some space itself, for its record and for lists of what is left.
 const TO_DROP: u64 = 1 << 20;
@@ -39,6 +41,7 @@ impl StoreInner {
     pub(super) fn apply_retention(&self, disk: DiskSpace) -> Result<(), StorageError> {
         let _commit = self.commit.lock();
         self.drop_gone_days()?;
+        self.expiry.signal.raise();
         self.end_sparing()?;
         self.make_room(disk)
     }
@@ -71,8 +74,10 @@ impl StoreInner {
     fn make_room(&self, disk: DiskSpace) -> Result<(), StorageError> {
         let (limits, needed) = (*self.limits.lock(), self.needed_of_bin(disk));
         let has_limits = limits.held != Bounds::default() || limits.waiting.is_some();
+        // Whole days of the bin go first: that takes no work.
+        let is_short = needed == 0 && shortage(disk, self.disk_floor()) > 0 && self.has_rows_out_of_sight()?;
         // Space that was given up is not free yet.
-        if (!has_limits && needed == 0) || !self.retired.lock().partitions.is_empty() {
+        if (!has_limits && needed == 0 && !is_short) || !self.retired.lock().partitions.is_empty() {
             self.retention_floor.ask_for_room(None, None);
             return Ok(());
         }
@@ -93,9 +98,16 @@ impl StoreInner {
             true => self.beyond_limits(usage, limits.held)?,
             false => Vec::new(),
         };
-        let (binned, shown): (Vec<u32>, Vec<u32>) = surplus.into_iter().partition(|day| *day < usage.first_shown);
+        let (binned, mut shown): (Vec<u32>, Vec<u32>) = surplus.into_iter().partition(|day| *day < usage.first_shown);
         let last_binned = binned.last().copied().max(usage.last_of_bin_to_free(needed));
-        let bin_before = last_binned.map(|last| last.saturating_add(1));
+        let mut bin_before = last_binned.map(|last| last.saturating_add(1));
+        if is_short || (!shown.is_empty() && !self.spares_bin() && self.has_rows_out_of_sight()?) {
+            // What tenants no longer see goes before any day that one of them does, unless it cannot be deleted.
+            bin_before = Some(self.retention_floor.shown().latest());
+            if !self.expiry.has_failed.load(Ordering::Relaxed) {
+                shown.clear();
+            }
+        }
         if let Some(before) = bin_before.filter(|before| *before != self.retention_floor.bin_needed_before()) {
             tracing::warn!(before = %Date(before), free_bytes = disk.free, "deleting days in the bin before their time: their space is needed");
         }
@@ -105,10 +117,20 @@ impl StoreInner {
             return Ok(());
         }
         if let Some(before) = bin_before {
-            self.keep_bin(|record| record.bin.empty_before(before))?;
+            self.keep_bin(|own| own.change_bins(|bin| bin.empty_before(before)))?;
         }
         self.give_up_days(&shown, limits.held, disk)?;
         self.drop_gone_days()
+    }
+
+    /// Whether days that some tenants see take space for spans that other tenants do not see any more.
+    fn has_rows_out_of_sight(&self) -> Result<bool, StorageError> {
+        let (shown, partitions) = (self.retention_floor.shown(), self.heads.partitions());
+        let shared = partitions.range(shown.earliest()..shown.latest());
+        let mut blocks = shared.flat_map(|(_, partition)| &partition.blocks);
+        let is_hidden = |tenant: &TenantId, day| day < shown.of(*tenant);
+        let in_blocks = blocks.any(|block| block.summary.tenants.iter().any(|tenant| is_hidden(tenant, block.day)));
+        Ok(in_blocks || !self.rocks.unreclaimed()?.is_empty())
     }
 
     /// The days for which the limits that hold leave no room: of the bin, or else of those that are shown.
@@ -133,7 +155,7 @@ impl StoreInner {
             );
         }
         match days.last().filter(|_| self.spares_bin()) {
-            Some(last) => self.keep_bin(|record| record.first_with_room = last.saturating_add(1)),
+            Some(last) => self.keep_bin(|own| own.record.first_with_room = last.saturating_add(1)),
             None => days.iter().try_for_each(|day| self.drop_day(*day)),
         }
     }

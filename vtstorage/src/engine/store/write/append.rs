@@ -158,7 +158,10 @@ impl StoreInner {
         if decoded.batch.rows.is_empty() {
             return Ok(None);
         }
-        if !self.window().takes(decoded.min_start, decoded.max_start) {
+        if !self
+            .window_for(batch.tenant)
+            .takes(decoded.min_start, decoded.max_start)
+        {
             return Err(WriteError::Invalid(
                 "a span starts outside of the retention window".into(),
             ));
@@ -185,9 +188,17 @@ impl StoreInner {
     ) -> Result<Option<Logged>, StorageError> {
         // Held until the batch is in a head: see `Erasures::doors`.
         let doors = self.erasures.doors.read();
-        let (batch, record) = match self.sift(&batch.batch, &doors)? {
+        let sifted = self.sift(&batch.batch, &doors)?;
+        let spans = self.take_events(sifted.as_ref().unwrap_or(&batch.batch), &doors)?;
+        let logged = |bucket| Logged {
+            bucket,
+            ticket: self.syncer.written(),
+        };
+        let had_events = spans.is_some();
+        let (batch, record) = match spans.or(sifted) {
             None => (batch, Cow::Borrowed(record)),
-            Some(rest) if rest.rows.is_empty() => return Ok(None),
+            // A request with nothing but events is not noted on the disk: they may come any number of times.
+            Some(rest) if rest.rows.is_empty() => return Ok(had_events.then(|| logged(ticket.bucket(now)))),
             // The record has all that came.
             Some(rest) => {
                 let record = self.pack_own(&rest, now)?;
@@ -198,14 +209,13 @@ impl StoreInner {
         let bucket = ticket.bucket(now);
         let log = |sequence| self.put(sequence, &record, bucket, ticket);
         let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), &doors, now);
+        let arrived = batch.batch.clone();
         let appended = self.heads.append(batch, record.len() as u64, log, settle)?;
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        Ok(Some(Logged {
-            bucket,
-            ticket: self.syncer.written(),
-        }))
+        self.join_events_of(&arrived, &doors);
+        Ok(Some(logged(bucket)))
     }
 
     /// Logs joined spans before their records are superseded: a flush or a merge may drop these at once, and a replay could not join
@@ -239,7 +249,12 @@ impl StoreInner {
     }
 
     /// Gives the bytes of the record.
-    fn put_joined(&self, joined: &mut HeadBatch, doors: &Doors, now: UnixNanos) -> Result<u64, StorageError> {
+    pub(super) fn put_joined(
+        &self,
+        joined: &mut HeadBatch,
+        doors: &Doors,
+        now: UnixNanos,
+    ) -> Result<u64, StorageError> {
         // They have what their stored records had, and an erasure may not have come to those yet.
         if let Some(rest) = self.sift(&joined.batch, doors)? {
             *joined = HeadBatch::new(rest);

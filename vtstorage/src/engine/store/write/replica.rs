@@ -85,7 +85,7 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Logs what is granted of a message and makes it visible. `None` where that is no span that is kept.
+    /// Logs what is granted of a message and makes it visible. `None` where that is no span.
     fn log_replica(
         &self,
         write: &ReplicaWrite,
@@ -95,9 +95,10 @@ impl StoreInner {
     ) -> Result<Option<Logged>, WriteError> {
         let taken = self.unpacked(write, |otlp| self.take(write, otlp, ticket, slots))??;
         let now = (self.environment.now)();
-        if !self.is_kept(&taken.batch, now)? {
+        if taken.batch.batch.rows.is_empty() {
             return Ok(None);
         }
+        self.check_age(&taken.batch, now)?;
         Ok(self.log_record(taken.batch, &taken.record, now, ticket, sameness)?)
     }
 
@@ -158,30 +159,24 @@ impl StoreInner {
         }
     }
 
-    /// Whether there are spans to store. Those that have grown too old on their way are not refused: nobody could do
-    /// anything about it. A flush leaves them out; here it is decided for batches that have no others. Spans of
-    /// days in the bin are stored: they come as hints, moves and repairs, and are missed when those days are brought back.
+    /// Spans that are too old are not refused: nobody could do anything about it. Nor are they dropped here, but by the flush. Their
+    /// sender may have heard of a longer retention a moment before this node, and those of days in the bin come as hints, moves and
+    /// repairs, and are missed when those days are brought back.
     ///
     /// # Errors
     /// Where they are too old by the cluster's day, and not by this machine's clock: one of the two is wrong, and it may be the
     /// former. Whoever sends them tries again.
-    fn is_kept(&self, batch: &HeadBatch, now: UnixNanos) -> Result<bool, WriteError> {
-        let (newest, first) = (UnixNanos(batch.max_start).day(), self.window().first_day);
-        if batch.batch.rows.is_empty() || newest >= first {
-            return Ok(!batch.batch.rows.is_empty());
-        }
+    fn check_age(&self, batch: &HeadBatch, now: UnixNanos) -> Result<(), WriteError> {
+        let newest = UnixNanos(batch.max_start).day();
+        let first = self.retention_floor.shown().of(batch.batch.tenant);
         let behind = self.now().latest.day().saturating_sub(now.day());
-        if newest.saturating_add(behind) >= first {
+        if newest < first && newest.saturating_add(behind) >= first {
             return Err(WriteError::Unavailable(format!(
                 "spans of {} are too old by the cluster's day, but not by this node's clock, which is {behind} days behind",
                 Date(newest)
             )));
         }
-        let is_binned = newest >= self.retention_floor.gone_before();
-        if !is_binned {
-            self.counters.expired_rows.add(batch.batch.rows.len() as u64);
-        }
-        Ok(is_binned)
+        Ok(())
     }
 }
 
