@@ -1,15 +1,18 @@
 //! The block header: what a query must know of a block before it reads any column. Kept in memory within a budget.
 
 use crate::engine::batch::CellKind;
-use crate::engine::codec::{FixedStream, IntStream, Segments, TextStream, Unpacker};
+use crate::engine::codec::{FixedStream, IntStream, Segments, TextPool, TextStream, Unpacker};
 use crate::engine::error::StorageError;
 use common::ids::{Epoch, TenantId};
 use common::value::map_keys;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// The version of the block format that this program writes: of the header, and of all that it leads to (layouts, pages).
-pub const BLOCK_FORMAT: u32 = 1;
+/// The newest version of the block format: of the header, and of all that it leads to (layouts, pages).
+pub const BLOCK_FORMAT: u32 = 2;
+
+/// The version of blocks that have no pool.
+const WITHOUT_POOL: u32 = 1;
 
 /// Parts of the hash space that a header knows the row offsets of.
 pub const HASH_PARTS: usize = 64;
@@ -175,6 +178,9 @@ pub struct BlockHeader {
     pub columns: BlockColumns,
     /// Bytes of all its chunks
     pub bytes: u64,
+    /// What its long texts are made of. It is stored behind the other fields
+    #[serde(skip)]
+    pub pool: Option<TextPool>,
 }
 
 mod epoch {
@@ -193,8 +199,12 @@ mod epoch {
 impl BlockHeader {
     /// Version, then the fields, compressed.
     pub fn to_bytes(&self) -> Result<Vec<u8>, StorageError> {
-        let fields = postcard::to_stdvec(self).map_err(|e| StorageError::corrupt("block header", e.to_string()))?;
-        let mut out = BLOCK_FORMAT.to_le_bytes().to_vec();
+        let (version, fields) = match &self.pool {
+            None => (WITHOUT_POOL, postcard::to_stdvec(self)),
+            Some(pool) => (BLOCK_FORMAT, postcard::to_stdvec(&(self, pool))),
+        };
+        let fields = fields.map_err(|e| StorageError::corrupt("block header", e.to_string()))?;
+        let mut out = version.to_le_bytes().to_vec();
         out.extend(zstd::bulk::compress(&fields, 1).map_err(|e| StorageError::corrupt("block header", e.to_string()))?);
         Ok(out)
     }
@@ -205,7 +215,12 @@ impl BlockHeader {
         let fields = || Unpacker::default().unpack(fields, MAX_HEADER);
         match u32::from_le_bytes(*version) {
             // Where the fields change, those of this version get a type of their own, which a header is made from.
-            1 => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string())),
+            WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string())),
+            BLOCK_FORMAT => {
+                let (header, pool) = postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string()))?;
+                let pool = Some(pool);
+                Ok(Self { pool, ..header })
+            }
             0 => Err(corrupt("version")),
             found => Err(StorageError::newer("a block", found, BLOCK_FORMAT)),
         }

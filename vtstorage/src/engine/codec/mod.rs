@@ -4,12 +4,14 @@
 pub mod fixed;
 pub mod ints;
 mod pco_pages;
+pub mod pool;
 pub mod segment;
 pub mod texts;
 pub mod zstd_pages;
 
 pub use fixed::FixedStream;
 pub use ints::IntStream;
+pub use pool::{PoolWriter, TextPool};
 pub use segment::{Segment, SegmentWriter, Segments};
 pub use texts::{FETCHED, TextStream, fetch};
 pub use zstd_pages::{Packer, Unpacker};

@@ -1,5 +1,6 @@
-//! Streams of byte strings: constant, or pages of lengths and text under zstd.
+//! Streams of byte strings: constant, or pages of lengths and text under zstd. Long ones are made of the block's [`pool`].
 
+use super::pool::{self, PoolWriter, write_varint};
 use super::{PAGE_TEXT_BYTES, PAGE_VALUES, Packer, SegmentWriter, Segments, Unpacker};
 use crate::engine::block::ChunkId;
 use crate::engine::error::StorageError;
@@ -25,15 +26,18 @@ pub struct TextStream {
 /// First byte of a page: what follows.
 const RAW: u8 = 0;
 const ZSTD: u8 = 1;
+/// A page of one of the other kinds, whose texts are recipes
+const RECIPES: u8 = 2;
 
 /// No page is larger than this when decompressed: one text of the largest request.
-const MAX_PAGE: usize = 1 << 30;
+pub const MAX_PAGE: usize = 1 << 30;
 
 impl TextStream {
-    /// Writes `values` as pages; the same value throughout becomes a constant.
+    /// Writes `values` as pages; the same value throughout becomes a constant. Long ones go to the `pool`, if there is one.
     pub fn encode<T: AsRef<[u8]>>(
         values: &[T],
         stream: u16,
+        mut pool: Option<&mut PoolWriter>,
         packer: &mut Packer,
         chunks: &mut Vec<(ChunkId, Vec<u8>)>,
     ) -> Result<Self, StorageError> {
@@ -54,7 +58,13 @@ impl TextStream {
         let mut rest = values;
         while !rest.is_empty() {
             let (now, later) = rest.split_at(page_length(rest));
-            write_page(now, packer, &mut raw, &mut page)?;
+            match pool.as_deref_mut().filter(|_| now.iter().any(is_long)) {
+                None => write_page(now, packer, &mut raw, &mut page)?,
+                Some(pool) => {
+                    write_page(&recipes(now, stream, pool), packer, &mut raw, &mut page)?;
+                    page.insert(0, RECIPES);
+                }
+            }
             writer.page(now.len() as u32, &page);
             rest = later;
         }
@@ -64,6 +74,24 @@ impl TextStream {
             segments: writer.finish(),
         })
     }
+}
+
+/// Longer than any constant. So no pool is one.
+fn is_long<T: AsRef<[u8]>>(value: &T) -> bool {
+    value.as_ref().len() > MAX_CONST
+}
+
+fn recipes<T: AsRef<[u8]>>(values: &[T], stream: u16, pool: &mut PoolWriter) -> Vec<Vec<u8>> {
+    let recipe = |value: &T| match is_long(value) {
+        true => pool.add(stream, value.as_ref()),
+        false => pool::recipe_holding(value.as_ref()),
+    };
+    values.iter().map(recipe).collect()
+}
+
+/// The page of recipes that a page is, if it is one.
+pub fn recipes_of(page: &[u8]) -> Option<&[u8]> {
+    page.strip_prefix(&[RECIPES])
 }
 
 /// How many texts or rows are best loaded together.
@@ -85,7 +113,7 @@ fn write_page<T: AsRef<[u8]>>(
     page: &mut Vec<u8>,
 ) -> Result<(), StorageError> {
     raw.clear();
-    values.iter().for_each(|value| write_length(value.as_ref().len(), raw));
+    values.iter().for_each(|value| write_varint(value.as_ref().len(), raw));
     for values in values.chunks(FETCHED) {
         fetch(values.iter().map(AsRef::as_ref));
         values.iter().for_each(|value| raw.extend_from_slice(value.as_ref()));
@@ -114,14 +142,6 @@ fn page_length<T: AsRef<[u8]>>(values: &[T]) -> usize {
         }
     }
     values.len().min(PAGE_VALUES)
-}
-
-fn write_length(mut length: usize, out: &mut Vec<u8>) {
-    while length >= 0x80 {
-        out.push((length & 0x7f) as u8 | 0x80);
-        length >>= 7;
-    }
-    out.push(length as u8);
 }
 
 impl TextStream {
@@ -169,7 +189,7 @@ mod tests {
 
     fn round_trip(values: &[Vec<u8>]) {
         let mut chunks = Vec::new();
-        let stream = TextStream::encode(values, 3, &mut Packer::new().unwrap(), &mut chunks).unwrap();
+        let stream = TextStream::encode(values, 3, None, &mut Packer::new().unwrap(), &mut chunks).unwrap();
         assert_eq!(stream.count as usize, values.len());
         if let TextEncoding::Const(value) = &stream.encoding {
             assert!(values.iter().all(|v| v == value));

@@ -5,7 +5,9 @@ use crate::engine::batch::CellKind;
 use crate::engine::block::header::{ColumnData, ColumnMeta, Field};
 use crate::engine::block::{ChunkId, membership};
 use crate::engine::codec::ints::IntUse;
-use crate::engine::codec::{FixedStream, IntKind, IntStream, Packer, SegmentWriter, Segments, TextStream};
+use crate::engine::codec::{
+    FixedStream, IntKind, IntStream, Packer, PoolWriter, SegmentWriter, Segments, TextPool, TextStream,
+};
 use crate::engine::error::StorageError;
 
 /// Hands out stream numbers and collects the chunks of a block.
@@ -13,6 +15,7 @@ pub(super) struct Streams {
     next: u16,
     pub(super) chunks: Vec<(ChunkId, Vec<u8>)>,
     pub(super) packer: Packer,
+    pool: PoolWriter,
 }
 
 impl Streams {
@@ -21,6 +24,7 @@ impl Streams {
             next: 0,
             chunks: Vec::new(),
             packer: Packer::new()?,
+            pool: PoolWriter::default(),
         })
     }
 
@@ -36,7 +40,18 @@ impl Streams {
 
     pub(super) fn texts<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<TextStream, StorageError> {
         let stream = self.next();
-        TextStream::encode(values, stream, &mut self.packer, &mut self.chunks)
+        TextStream::encode(values, stream, Some(&mut self.pool), &mut self.packer, &mut self.chunks)
+    }
+
+    /// Texts that stay in their pages, however long they are.
+    pub(super) fn unpooled<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<TextStream, StorageError> {
+        let stream = self.next();
+        TextStream::encode(values, stream, None, &mut self.packer, &mut self.chunks)
+    }
+
+    /// Writes the pool, when all texts are written.
+    pub(super) fn pool(&mut self) -> Result<Option<TextPool>, StorageError> {
+        std::mem::take(&mut self.pool).finish(|pieces| self.unpooled(pieces))
     }
 
     pub(super) fn fixed(&mut self, width: u8, values: &[u8]) -> FixedStream {

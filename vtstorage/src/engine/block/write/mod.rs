@@ -299,9 +299,11 @@ impl<'a> Writer<'a> {
             },
             events: self.events.encode(&mut streams)?,
             links: self.links.encode(&mut streams)?,
-            resources: streams.texts(&self.resources.distinct)?,
-            scopes: streams.texts(&self.scopes.distinct)?,
+            // Nearly every query reads them.
+            resources: streams.unpooled(&self.resources.distinct)?,
+            scopes: streams.unpooled(&self.scopes.distinct)?,
         };
+        let pool = streams.pool()?;
         let header = BlockHeader {
             rows,
             traces,
@@ -318,6 +320,7 @@ impl<'a> Writer<'a> {
             scope_keys,
             columns,
             bytes: streams.chunks.iter().map(|(_, bytes)| bytes.len() as u64).sum(),
+            pool,
         };
         Ok(EncodedBlock {
             day: block.day,

@@ -182,14 +182,13 @@ pub(crate) fn forced_tasks(partitions: &Partitions) -> Vec<MergeTask> {
 
 fn candidates(view: &PartitionView, without: &BTreeSet<BlockId>) -> Vec<Candidate> {
     let blocks = view.blocks.iter().filter(|block| !without.contains(&block.id));
-    blocks
-        .map(|block| Candidate {
+    let with_bytes = blocks.map(|block| (block, view.chunk_bytes.get(&block.id).copied().unwrap_or_default()));
+    with_bytes
+        .map(|(block, bytes)| Candidate {
             id: block.id,
             epoch: block.epoch(),
-            weight: merge_plan::weight(
-                block.summary.rows,
-                view.chunk_bytes.get(&block.id).copied().unwrap_or_default(),
-            ),
+            weight: merge_plan::weight(block.summary.rows, bytes, block.summary.pooled_bytes),
+            repeats_text: merge_plan::repeats_text(bytes, block.summary.pooled_bytes),
             superseded_percent: (block.superseded.len() as u32 * 100).div_ceil(block.summary.rows.max(1)),
         })
         .collect()

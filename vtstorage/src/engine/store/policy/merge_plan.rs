@@ -3,7 +3,7 @@
 //! Only blocks under half full are worth it. They are merged when so many of similar size have gathered that the result
 //! is of another order of size, so that a span is rewritten a few times in its life whatever the size of the flushes,
 //! or when together they make a block that is never merged again. A block of any size is written anew when many of its rows are
-//! superseded.
+//! superseded. Blocks that are mostly text which repeats do not wait for others: together they are hardly larger than one of them.
 
 use crate::engine::block::BlockId;
 use common::ids::Epoch;
@@ -21,6 +21,8 @@ pub(crate) struct Candidate {
     pub(crate) weight: u32,
     /// Which part of its rows is superseded, rounded up
     pub(crate) superseded_percent: u32,
+    /// [`repeats_text`]
+    pub(crate) repeats_text: bool,
 }
 
 /// From so many superseded rows on a block is written anew, which then copies at most three rows for each that goes.
@@ -29,9 +31,19 @@ const HOLLOW_PERCENT: u32 = 25;
 /// Bytes of chunks that make a block as full as a row does. Spans of usual size take about 30.
 const BYTES_PER_ROW: u32 = 32;
 
+/// The same of long texts as they are read, which a merge has in memory however little disk they take: a full block has as many as
+/// a head does by default.
+const POOLED_BYTES_PER_ROW: u64 = 640;
+
 /// How full a block is, in rows of usual size: large spans fill it, too.
-pub(crate) fn weight(rows: u32, chunk_bytes: u32) -> u32 {
-    rows.max(chunk_bytes / BYTES_PER_ROW)
+pub(crate) fn weight(rows: u32, chunk_bytes: u32, pooled_bytes: u64) -> u32 {
+    let of_texts = u32::try_from(pooled_bytes / POOLED_BYTES_PER_ROW).unwrap_or(u32::MAX);
+    rows.max(chunk_bytes / BYTES_PER_ROW).max(of_texts)
+}
+
+/// Whether a block's long texts are many times its size: more than compression makes of texts that do not repeat.
+pub(crate) fn repeats_text(chunk_bytes: u32, pooled_bytes: u64) -> bool {
+    pooled_bytes > 8 * u64::from(chunk_bytes)
 }
 
 /// Merges in the background wait for so many blocks of similar size, unless fewer make a large block already.
@@ -51,18 +63,15 @@ pub(crate) enum Eagerness {
 
 /// Groups of blocks of one day to be merged, each into one block of at most `max_weight`.
 pub(crate) fn plan(blocks: &[Candidate], max_weight: u32, eagerness: Eagerness) -> Vec<Vec<BlockId>> {
-    let mut classes: BTreeMap<(Epoch, u32), Vec<Candidate>> = BTreeMap::new();
+    let mut classes: BTreeMap<(Epoch, Option<u32>), Vec<Candidate>> = BTreeMap::new();
     for block in blocks.iter().filter(|block| block.weight < max_weight / 2) {
-        let class = if eagerness == Eagerness::Forced {
-            0
-        } else {
-            block.weight.max(1).ilog(CLASS)
-        };
+        let waits = eagerness == Eagerness::Background && !block.repeats_text;
+        let class = waits.then(|| block.weight.max(1).ilog(CLASS));
         classes.entry((block.epoch, class)).or_default().push(*block);
     }
     let small = classes
-        .into_values()
-        .flat_map(|class| groups(&class, max_weight, eagerness));
+        .into_iter()
+        .flat_map(|((_, class), blocks)| groups(&blocks, max_weight, class.is_some()));
     let least = if eagerness == Eagerness::Forced {
         1
     } else {
@@ -75,8 +84,8 @@ pub(crate) fn plan(blocks: &[Candidate], max_weight: u32, eagerness: Eagerness) 
     )
 }
 
-/// Cuts blocks of one class into groups, oldest first.
-fn groups(class: &[Candidate], max_weight: u32, eagerness: Eagerness) -> Vec<Vec<BlockId>> {
+/// Cuts blocks of one class into groups, oldest first. Those that `wait` are merged only when it pays.
+fn groups(class: &[Candidate], max_weight: u32, wait: bool) -> Vec<Vec<BlockId>> {
     let mut groups = Vec::new();
     let (mut group, mut weight) = (Vec::new(), 0);
     for block in class {
@@ -87,10 +96,7 @@ fn groups(class: &[Candidate], max_weight: u32, eagerness: Eagerness) -> Vec<Vec
         weight += block.weight;
     }
     groups.push((group, weight));
-    let pays = |group: &Vec<BlockId>, weight: u32| match eagerness {
-        Eagerness::Forced => true,
-        Eagerness::Background => group.len() >= WIDTH || weight >= max_weight / 2,
-    };
+    let pays = |group: &Vec<BlockId>, weight: u32| !wait || group.len() >= WIDTH || weight >= max_weight / 2;
     groups
         .into_iter()
         .filter(|(group, weight)| group.len() > 1 && pays(group, *weight))
@@ -140,6 +146,7 @@ mod tests {
             epoch: Epoch(0),
             weight: *rows,
             superseded_percent: 0,
+            repeats_text: false,
         };
         rows.iter().enumerate().map(block).collect()
     }
@@ -183,8 +190,17 @@ mod tests {
 
     #[test]
     fn large_spans_fill_a_block() {
-        assert_eq!(weight(100, 31), 100);
-        assert_eq!(weight(20_000, 4 << 20), 2 * MAX);
+        assert_eq!(weight(100, 31, 0), 100);
+        assert_eq!(weight(20_000, 4 << 20, 0), 2 * MAX);
+        assert_eq!(weight(100, 31, 40 << 20), MAX);
+    }
+
+    #[test]
+    fn blocks_of_text_that_repeats_do_not_wait_for_others() {
+        let mut day = blocks(&[10, 10, 9_000, MAX / 2]);
+        assert!(plan(&day, MAX, Eagerness::Background).is_empty());
+        day.iter_mut().skip(1).for_each(|block| block.repeats_text = true);
+        assert_eq!(plan(&day, MAX, Eagerness::Background), [[BlockId(1), BlockId(2)]]);
     }
 
     #[test]
@@ -213,14 +229,14 @@ mod tests {
         fn a_day_of_flushes_stays_cheap(sizes in prop::collection::vec(1..20_000u32, 300)) {
             let (mut day, mut rewritten, mut next) = (Vec::new(), 0u64, 0);
             for rows in &sizes {
-                day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: *rows, superseded_percent: 0 });
+                day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: *rows, superseded_percent: 0, repeats_text: false });
                 next += 1;
                 while let Some(group) = plan(&day, MAX, Eagerness::Background).into_iter().next() {
                     let rows = day.iter().filter(|b| group.contains(&b.id)).map(|b| b.weight).sum::<u32>();
                     prop_assert!(rows <= MAX);
                     rewritten += u64::from(rows);
                     day.retain(|b| !group.contains(&b.id));
-                    day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: rows, superseded_percent: 0 });
+                    day.push(Candidate { id: BlockId(next), epoch: Epoch(0), weight: rows, superseded_percent: 0, repeats_text: false });
                     next += 1;
                 }
             }

@@ -9,6 +9,7 @@ use crate::engine::store::control::merges::{MergeTask, forced_tasks};
 use crate::engine::store::disk::families;
 use crate::engine::store::disk::partition::Partition;
 use crate::engine::store::inner::StoreInner;
+use crate::engine::store::memory::view::PartitionView;
 use common::date::Date;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,6 +17,10 @@ use std::time::{Duration, Instant};
 
 /// Between looks for something to merge when nothing tells of it.
 const IDLE: Duration = Duration::from_secs(60);
+
+/// Bytes of files up to which a day is rewritten for what merges have left in it, and the least that this must give back.
+const SMALL_DAY: u64 = 64 << 20;
+const WORTH_RECLAIMING: u64 = 64 << 10;
 
 impl StoreInner {
     /// The merge thread.
@@ -64,10 +69,24 @@ impl StoreInner {
             // The log keeps what was merged until it is in files.
             let partition = Partition::new(task.day);
             let flushed = self.rocks.flush(&[&partition.chunks, &partition.index, families::META]);
-            outcome = outcome.and(flushed);
+            outcome = outcome.and(flushed).and_then(|()| self.reclaim_merged(&partition));
         }
         self.merges.end_task();
         outcome
+    }
+
+    /// Has RocksDB rewrite the files of a small day that hold much more than its blocks. By itself it waits for more files, which a
+    /// quiet day does not get: and where text repeats, each input of a merge was nearly as large as the result.
+    fn reclaim_merged(&self, partition: &Partition) -> Result<(), StorageError> {
+        let files = self.rocks.family_size(&partition.chunks);
+        let of_blocks = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
+        let blocks = self.heads.partitions().get(&partition.day).map_or(files, of_blocks);
+        let pays = files <= SMALL_DAY && files.saturating_sub(blocks) >= (blocks / 2).max(WORTH_RECLAIMING);
+        if !pays || self.damages.is_suspect() || self.damages.spares(partition.day) {
+            return Ok(());
+        }
+        self.purge()?;
+        self.rocks.scour(&partition.chunks)
     }
 
     /// Puts damaged blocks aside. Whether one of these was.
