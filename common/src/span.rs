@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::sync::Arc;
 
+pub mod carried;
 pub mod repeats;
 
 /// Attribute key of a resource that names its service.

@@ -128,7 +128,8 @@ impl Inner {
         self.counts.request();
         let (head, body) = request.into_parts();
         let outcome = self.take(&head, body, C::format()).await.and_then(C::answer);
-        self.path.answered(started.elapsed(), outcome.is_err());
+        self.path
+            .answered(started.elapsed(), outcome.as_ref().is_err_and(InsertError::is_loss));
         match outcome {
             Ok(message) => success(&message),
             Err(error) => {

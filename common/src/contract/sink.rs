@@ -21,4 +21,9 @@ pub struct BatchWrite {
 pub trait SpanSink: Send + Sync + 'static {
     /// Writes a whole batch or nothing.
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError>;
+
+    /// To be asked before [carriers](crate::span::carried) are written: an error while they would be taken for spans.
+    async fn ready_for_carriers(&self) -> Result<(), WriteError> {
+        Ok(())
+    }
 }

@@ -1,6 +1,7 @@
 //! A span as a list names it: without any text of it.
 
 use crate::ids::SpanId;
+use crate::span::carried::CARRIER;
 use crate::span::repeats::NO_START;
 use crate::span::{Span, SpanKind};
 use crate::value::find;
@@ -32,6 +33,11 @@ impl ListedSpan {
     }
 
     pub fn of(span: &Span) -> Self {
+        if span.kind == CARRIER {
+            // Its events may be those of any span with its id.
+            let unknown = Self::new(span.span_id, SpanKind::UNSPECIFIED, 0, 0, "");
+            return Self { start: None, ..unknown };
+        }
         let listed = Self::new(span.span_id, span.kind, span.start.0, span.duration_nanos(), &span.name);
         Self {
             start: listed.start.filter(|_| find(&span.attributes, NO_START).is_none()),

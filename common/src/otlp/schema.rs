@@ -1,4 +1,4 @@
-//! The messages of OTLP traces (opentelemetry-proto 1.x) as tables: names and numbers of fields, and how JSON says
+//! The messages of OTLP traces and logs (opentelemetry-proto 1.x) as tables: names and numbers of fields, and how JSON says
 //! their values. Fields of older versions stand beside those that took their place.
 
 /// Numbers of fields that are written without their name being read.
@@ -116,6 +116,36 @@ pub(super) static RESOURCE_SPANS: Message = message(&[
         number::SCOPE_SPANS,
         Messages(&SCOPE_SPANS),
     ),
+]);
+
+/// `ExportLogsServiceRequest`
+pub(super) static LOGS_REQUEST: Message =
+    message(&[field("resourceLogs", "resource_logs", 1, Messages(&RESOURCE_LOGS))]);
+
+static RESOURCE_LOGS: Message = message(&[
+    field("resource", "resource", 1, Kind::Message(&RESOURCE)),
+    field("scopeLogs", "scope_logs", 2, Messages(&SCOPE_LOGS)),
+    field("schemaUrl", "schema_url", 3, Text),
+]);
+
+static SCOPE_LOGS: Message = message(&[
+    field("scope", "scope", 1, Kind::Message(&SCOPE)),
+    field("logRecords", "log_records", 2, Messages(&LOG_RECORD)),
+    field("schemaUrl", "schema_url", 3, Text),
+]);
+
+static LOG_RECORD: Message = message(&[
+    field("timeUnixNano", "time_unix_nano", 1, Fixed64),
+    field("severityNumber", "severity_number", 0, Skipped),
+    field("severityText", "severity_text", 0, Skipped),
+    field("body", "body", 5, Kind::Message(&ANY_VALUE)),
+    field("attributes", "attributes", 6, Messages(&KEY_VALUE)),
+    field("droppedAttributesCount", "dropped_attributes_count", 7, Uint32),
+    field("flags", "flags", 0, Skipped),
+    field("traceId", "trace_id", 9, HexId),
+    field("spanId", "span_id", 10, HexId),
+    field("observedTimeUnixNano", "observed_time_unix_nano", 11, Fixed64),
+    field("eventName", "event_name", 12, Text),
 ]);
 
 static RESOURCE: Message = message(&[

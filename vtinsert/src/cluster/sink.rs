@@ -11,7 +11,7 @@ use super::route::Route;
 use super::unfinished_requests::{Attempt, UnfinishedRequests};
 use arc_swap::ArcSwapOption;
 use async_trait::async_trait;
-use common::cluster::{ClusterId, ClusterState, ClusterView, MemberState, NodeId, SlotSet};
+use common::cluster::{ClusterId, ClusterState, ClusterView, Level, MemberState, NodeId, SlotSet};
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::ids::Epoch;
 use std::collections::BTreeSet;
@@ -28,6 +28,10 @@ const EPOCH_POLL: Duration = Duration::from_millis(20);
 
 /// How long the cluster may take to give the slots of nodes whose disks are full to others.
 const ROOM_WAIT: Duration = Duration::from_secs(5);
+
+/// How long a new cluster may take to agree on what all of its nodes understand.
+const LEVEL_WAIT: Duration = Duration::from_secs(2);
+const LEVEL_POLL: Duration = Duration::from_millis(200);
 
 /// Writes to the nodes of a cluster. `Ok` means that each span is durable on all nodes that own its slot, or kept as a hint
 /// for an owner that is marked as out of sync and holds no read lease any more.
@@ -224,6 +228,22 @@ impl SpanSink for ReplicatedSink {
             }
             Ok(Err(error)) => Err(error),
             Err(_) => Err(WriteError::Unavailable(self.why_late())),
+        }
+    }
+
+    async fn ready_for_carriers(&self) -> Result<(), WriteError> {
+        let end = Instant::now() + LEVEL_WAIT;
+        loop {
+            let state = self.state()?;
+            if state.level >= Level::ERASURE {
+                return Ok(());
+            }
+            if Instant::now() >= end {
+                let why = "gen_ai.* events are taken once all storage nodes are upgraded to this release";
+                return Err(WriteError::Unavailable(why.into()));
+            }
+            self.view.refresh(state.version);
+            tokio::time::sleep(LEVEL_POLL).await;
         }
     }
 }

@@ -27,3 +27,25 @@ impl SpanCall for Export {
         Ok(response::protobuf(&report))
     }
 }
+
+/// `Export` of OTLP's service for logs.
+pub(crate) struct ExportLogs;
+
+/// OTLP's service for logs.
+pub(crate) type LogsService = SpanService<ExportLogs>;
+
+impl SpanCall for ExportLogs {
+    const SERVICE: &'static str = "opentelemetry.proto.collector.logs.v1.LogsService";
+    const PATH: &'static str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+    const KIND: &'static str = "opentelemetry_logs_otlpgrpc";
+    const EXPECTED: &'static str =
+        "expected a call with the content type application/grpc; over HTTP, gen_ai.* events are taken at /v1/logs";
+
+    fn format() -> Format {
+        Format::LogsProtobuf
+    }
+
+    fn answer(report: Report) -> Result<Vec<u8>, InsertError> {
+        Ok(response::protobuf(&report))
+    }
+}

@@ -25,6 +25,9 @@ use tonic::Code;
 /// Where spans are taken: VictoriaTraces' path and the one that OTLP exporters add to a base URL.
 const PATHS: [&str; 2] = ["/insert/opentelemetry/v1/traces", "/v1/traces"];
 
+/// The same for `gen_ai.*` events that are sent as logs.
+const LOG_PATHS: [&str; 2] = ["/insert/opentelemetry/v1/logs", "/v1/logs"];
+
 /// Below them are the paths of exporters that were given a base URL with too much in it, or whose URL has no path.
 const ODD_PATHS: [&str; 4] = ["/insert/{*odd}", "/v1/{*odd}", "/v1development/profiles", "/"];
 
@@ -38,6 +41,8 @@ const READY: &str = "{\"status\":\"ok\"}";
 struct Endpoint {
     receiver: Arc<Receiver>,
     path: &'static str,
+    /// What bodies in protobuf and in JSON are read as
+    formats: [Format; 2],
     metrics: PathMetrics,
     protobuf: ProtocolMetrics,
     json: ProtocolMetrics,
@@ -49,15 +54,22 @@ pub(crate) fn router(receiver: &Arc<Receiver>) -> Router {
     for service in SERVICES {
         router = router.route(service, any(refuse_call));
     }
-    let [insert, short] = PATHS.map(|path| {
-        Arc::new(Endpoint {
-            receiver: receiver.clone(),
-            path,
-            metrics: PathMetrics::new(path),
-            protobuf: ProtocolMetrics::new(path, "opentelemetry_traces_otlphttp_protobuf", "protobuf"),
-            json: ProtocolMetrics::new(path, "opentelemetry_traces_otlphttp_json", "json"),
-        })
+    let traces = PATHS.map(|path| {
+        let kinds = [
+            "opentelemetry_traces_otlphttp_protobuf",
+            "opentelemetry_traces_otlphttp_json",
+        ];
+        Endpoint::new(receiver, path, [Format::Protobuf, Format::Json], kinds)
     });
+    let logs = LOG_PATHS.map(|path| {
+        let kinds = [
+            "opentelemetry_logs_otlphttp_protobuf",
+            "opentelemetry_logs_otlphttp_json",
+        ];
+        Endpoint::new(receiver, path, [Format::LogsProtobuf, Format::LogsJson], kinds)
+    });
+    let ([insert, short], [insert_logs, short_logs]) = (traces, logs);
+    let (insert, short) = (Arc::new([insert, insert_logs]), Arc::new([short, short_logs]));
     for path in PATHS.into_iter().chain(ODD_PATHS) {
         let endpoint = match path.starts_with("/insert") {
             true => insert.clone(),
@@ -68,12 +80,16 @@ pub(crate) fn router(receiver: &Arc<Receiver>) -> Router {
     router
 }
 
-async fn answer(State(endpoint): State<Arc<Endpoint>>, request: Request) -> Response<Body> {
+async fn answer(State(endpoints): State<Arc<[Endpoint; 2]>>, request: Request) -> Response<Body> {
+    let [endpoint, logs] = &*endpoints;
     let (path, spoken) = (request.uri().path(), Spoken::of(request.headers()));
     let is_post = request.method() == Method::POST;
     match Signal::at(path) {
         Some(Signal::Traces) if is_post => endpoint.export(request, spoken).await,
         Some(Signal::Traces) => not_post(&request, spoken),
+        Some(Signal::Logs) if is_post && matches!(spoken, Spoken::Protobuf | Spoken::Json) => {
+            logs.export(request, spoken).await
+        }
         Some(other) => other.refused().answer(spoken),
         // An exporter whose URL is taken as it is, and has no path.
         None if path == "/" && is_post && spoken != Spoken::Text => endpoint.export(request, spoken).await,
@@ -82,6 +98,19 @@ async fn answer(State(endpoint): State<Arc<Endpoint>>, request: Request) -> Resp
 }
 
 impl Endpoint {
+    /// `kinds` are the labels `type` of the `formats`.
+    fn new(receiver: &Arc<Receiver>, path: &'static str, formats: [Format; 2], kinds: [&'static str; 2]) -> Self {
+        let [protobuf, json] = kinds;
+        Self {
+            receiver: receiver.clone(),
+            path,
+            formats,
+            metrics: PathMetrics::new(path),
+            protobuf: ProtocolMetrics::new(path, protobuf, "protobuf"),
+            json: ProtocolMetrics::new(path, json, "json"),
+        }
+    }
+
     /// Refuses what was sent to a wrong path. SDKs rarely say so, and drop the spans.
     fn misdirected(&self, request: &Request, spoken: Spoken) -> Response<Body> {
         let path = request.uri().path();
@@ -102,16 +131,18 @@ impl Endpoint {
     async fn export(&self, request: Request, spoken: Spoken) -> Response<Body> {
         let started = Instant::now();
         let (head, body) = request.into_parts();
+        let [protobuf, json] = self.formats;
         let format = match spoken {
-            Spoken::Protobuf => Ok(Format::Protobuf),
-            Spoken::Json => Ok(Format::Json),
+            Spoken::Protobuf => Ok(protobuf),
+            Spoken::Json => Ok(json),
             _ => Err(unsupported(&head.headers)),
         };
         let outcome = match format {
             Ok(format) => self.take(format, &head, pin!(body)).await,
             Err(error) => Err(error),
         };
-        self.metrics.answered(started.elapsed(), outcome.is_err());
+        self.metrics
+            .answered(started.elapsed(), outcome.as_ref().is_err_and(InsertError::is_loss));
         match outcome {
             Ok(report) => success(spoken, &report),
             Err(error) => {
@@ -123,7 +154,7 @@ impl Endpoint {
 
     async fn take(&self, format: Format, head: &request::Parts, body: Pin<&mut Body>) -> Result<Report, InsertError> {
         let counts = match format {
-            Format::Protobuf => &self.protobuf,
+            Format::Protobuf | Format::LogsProtobuf => &self.protobuf,
             _ => &self.json,
         };
         if names_other_tenant(head.uri.path(), &head.headers) {

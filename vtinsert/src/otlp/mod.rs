@@ -1,7 +1,8 @@
-//! OpenTelemetry's protocol: OTLP/HTTP and OTLP/gRPC, JSON, and the validation of spans.
+//! OpenTelemetry's protocol: OTLP/HTTP and OTLP/gRPC, JSON, the validation of spans, and events that come as logs.
 
 pub(crate) mod grpc;
 pub(crate) mod http;
+pub(crate) mod logs;
 mod other_signals;
 pub(crate) mod response;
 pub mod validate;
@@ -26,13 +27,13 @@ pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
         Need::Right(Right::Insert),
     ),
+    (
+        "/opentelemetry.proto.collector.logs.v1.LogsService",
+        Need::Right(Right::Insert),
+    ),
     // Whoever may send spans is told that nothing else is taken.
     (
         "/opentelemetry.proto.collector.metrics.v1.MetricsService",
-        Need::Right(Right::Insert),
-    ),
-    (
-        "/opentelemetry.proto.collector.logs.v1.LogsService",
         Need::Right(Right::Insert),
     ),
     (

@@ -1,6 +1,7 @@
 //! What SDKs send besides traces, as long as nobody tells them not to: metrics and logs, by default to the same place. The
 //! answer says what to do about it.
 
+use crate::error::InsertError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Response, StatusCode};
@@ -17,9 +18,8 @@ pub(super) enum Signal {
 }
 
 /// The gRPC services of the other signals.
-pub(super) const SERVICES: [&str; 3] = [
+pub(super) const SERVICES: [&str; 2] = [
     "/opentelemetry.proto.collector.metrics.v1.MetricsService/{method}",
-    "/opentelemetry.proto.collector.logs.v1.LogsService/{method}",
     "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/{method}",
 ];
 
@@ -40,7 +40,6 @@ impl Signal {
     fn of_service(path: &str) -> Self {
         match path {
             _ if path.contains(".metrics.") => Self::Metrics,
-            _ if path.contains(".logs.") => Self::Logs,
             _ if path.contains(".profiles.") => Self::Profiles,
             _ => Self::Traces,
         }
@@ -51,7 +50,7 @@ impl Signal {
         let advice = match self {
             Self::Traces => "",
             Self::Metrics => ": set OTEL_METRICS_EXPORTER=none, or send metrics elsewhere",
-            Self::Logs => ": set OTEL_LOGS_EXPORTER=none, or send logs elsewhere",
+            Self::Logs => return InsertError::OtherLogs.refused(),
             Self::Profiles => ": send profiles elsewhere",
         };
         let message = format!("vt stores traces only{advice}");

@@ -304,6 +304,15 @@ async fn exporters_of_other_signals_are_told_how_to_be_silent() {
 }
 
 #[tokio::test]
+async fn events_of_genai_are_taken_by_the_service_for_logs() {
+    let node = Node::start().await;
+    let path = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+    let answer = call(&node, path, &[GRPC], frame(0, &crate::logs::in_protobuf())).await;
+    assert_eq!(answer.code, Code::Ok, "{}", answer.message);
+    assert_eq!(node.sink.spans()[0].events[0].name, "gen_ai.choice");
+}
+
+#[tokio::test]
 async fn load_balancers_see_an_unknown_method_as_health() {
     let node = Node::start().await;
     let answer = call(&node, "/AWS.ALB/healthcheck", &[GRPC], vec![]).await;

@@ -11,6 +11,7 @@ mod bad_input;
 mod fuzz_corpus;
 mod grpc;
 mod http;
+mod logs;
 mod metrics;
 mod prost_oracle;
 mod support;

@@ -37,11 +37,11 @@ impl Converter {
         }
     }
 
-    pub(super) fn convert(mut self, text: &str) -> Result<(Vec<u8>, LeftOut), JsonError> {
+    pub(super) fn convert(mut self, request: &'static Message, text: &str) -> Result<(Vec<u8>, LeftOut), JsonError> {
         let mut json = serde_json::Deserializer::from_str(text);
         // Depth is bounded here, by MAX_VALUE_DEPTH; skipping unknown fields does not recurse.
         json.disable_recursion_limit();
-        if let Err(error) = json.deserialize_any(Root(&mut self)) {
+        if let Err(error) = json.deserialize_any(Root(&mut self, request)) {
             return Err(JsonError(self.path_text() + &crate::text::json_error(text, &error)));
         }
         match json.end() {
@@ -174,17 +174,20 @@ impl Converter {
 }
 
 /// The request itself.
-struct Root<'c>(&'c mut Converter);
+struct Root<'c>(&'c mut Converter, &'static Message);
 
 impl<'de> Visitor<'de> for Root<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an ExportTraceServiceRequest object")
+        f.write_str(match std::ptr::eq(self.1, &raw const REQUEST) {
+            true => "an ExportTraceServiceRequest object",
+            false => "an ExportLogsServiceRequest object",
+        })
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
-        self.0.fields(&REQUEST, map)
+        self.0.fields(self.1, map)
     }
 }
 

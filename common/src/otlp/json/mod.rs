@@ -14,6 +14,7 @@ mod scalar;
 mod tests;
 
 use super::mend_texts;
+use super::schema::{LOGS_REQUEST, Message, REQUEST};
 use crate::text::decode;
 use convert::Converter;
 use std::fmt;
@@ -23,7 +24,7 @@ use std::fmt;
 #[error("{0}")]
 pub struct JsonError(String);
 
-/// An `ExportTraceServiceRequest` that was read from JSON.
+/// A request that was read from JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Converted {
     /// In protobuf
@@ -101,9 +102,25 @@ pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
 /// # Errors
 /// The same.
 pub fn to_protobuf_within(json: &[u8], has_room: impl FnOnce(usize) -> bool) -> Result<Converted, JsonError> {
+    convert(&REQUEST, json, has_room)
+}
+
+/// The same of an `ExportLogsServiceRequest`, without the severity and the flags of its records.
+///
+/// # Errors
+/// The same.
+pub fn logs_to_protobuf_within(json: &[u8], has_room: impl FnOnce(usize) -> bool) -> Result<Converted, JsonError> {
+    convert(&LOGS_REQUEST, json, has_room)
+}
+
+fn convert(
+    request: &'static Message,
+    json: &[u8],
+    has_room: impl FnOnce(usize) -> bool,
+) -> Result<Converted, JsonError> {
     let json = json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json);
     let read = match std::str::from_utf8(json) {
-        Ok(text) => self::read(text),
+        Ok(text) => self::read(request, text),
         Err(error) => Err(JsonError(format!(
             "text is not valid utf-8 at byte {}",
             error.valid_up_to()
@@ -112,7 +129,7 @@ pub fn to_protobuf_within(json: &[u8], has_room: impl FnOnce(usize) -> bool) -> 
     read.or_else(|error| {
         // Mending looks at each character once more, and copies the text: so it has to wait for a failure.
         let mended = has_room(2 * mend_texts::most(json)).then(|| mend::text(json)).flatten();
-        let mut converted = self::read(&mended.ok_or(error)?)?;
+        let mut converted = self::read(request, &mended.ok_or(error)?)?;
         if let Some(replaced) = replaced(json) {
             converted.left_out.note(&replaced);
         }
@@ -134,7 +151,7 @@ pub fn mended(json: &[u8]) -> Option<String> {
     mend::text(json)
 }
 
-fn read(text: &str) -> Result<Converted, JsonError> {
-    let (otlp, left_out) = Converter::new(text.len() / 2).convert(text)?;
+fn read(request: &'static Message, text: &str) -> Result<Converted, JsonError> {
+    let (otlp, left_out) = Converter::new(text.len() / 2).convert(request, text)?;
     Ok(Converted { otlp, left_out })
 }

@@ -152,15 +152,22 @@ impl Rejections {
 impl fmt::Display for Rejections {
     /// `3 spans: trace id must be 16 bytes, not zero; 1 span: text is not valid utf-8 (resource)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write("span", f)
+    }
+}
+
+impl Rejections {
+    /// As it is displayed, with another word for what was rejected.
+    pub(crate) fn write(&self, noun: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, (place, reason, count)) in self.iter().enumerate() {
             let separator = if i == 0 { "" } else { "; " };
-            let noun = if count == 1 { "span" } else { "spans" };
+            let plural = if count == 1 { "" } else { "s" };
             let place = match place {
                 Place::Span => "",
                 Place::Resource => " (in the resource)",
                 Place::Scope => " (in the scope)",
             };
-            write!(f, "{separator}{count} {noun}: {}{place}", reason.text())?;
+            write!(f, "{separator}{count} {noun}{plural}: {}{place}", reason.text())?;
         }
         Ok(())
     }

@@ -21,14 +21,16 @@ pub(crate) const QUARANTINE: &str = "quarantine";
 pub(crate) const HINTS: &str = "hints";
 /// Column family of what must be known of these at the start.
 pub(crate) const HINT_INDEX: &str = "hint_index";
+/// Column family of events that wait for their spans.
+pub(crate) const EVENTS: &str = "events";
 /// Column family of everything else that belongs to no day.
 pub(crate) const META: &str = "default";
 
 /// The families that every store has.
-pub(super) const FIXED: [&str; 6] = [META, WAL, SEEN, QUARANTINE, HINTS, HINT_INDEX];
+pub(super) const FIXED: [&str; 7] = [META, WAL, SEEN, QUARANTINE, HINTS, HINT_INDEX, EVENTS];
 
 /// Those of them that are read whole at each start.
-pub(crate) const READ_AT_START: [&str; 5] = [META, WAL, SEEN, QUARANTINE, HINT_INDEX];
+pub(crate) const READ_AT_START: [&str; 6] = [META, WAL, SEEN, QUARANTINE, HINT_INDEX, EVENTS];
 
 /// Least and greatest number of files that RocksDB holds open; each takes some 10 KiB.
 const OPEN_FILES: (i32, i32) = (256, 4_096);
@@ -88,7 +90,7 @@ pub(super) fn family_options(name: &str, cache: &Cache) -> Options {
             options.set_arena_block_size(MIB);
             options.set_block_based_table_factory(&table(cache, 16 * KIB));
         }
-        HINTS => {
+        HINTS | EVENTS => {
             options.set_write_buffer_size(16 * MIB);
             options.set_arena_block_size(256 * KIB);
             options.set_block_based_table_factory(&table(cache, 16 * KIB));

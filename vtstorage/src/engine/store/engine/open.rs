@@ -62,6 +62,7 @@ fn open_directory(
     if is_damaged {
         inner.renew_log()?;
     }
+    inner.recall_events()?;
     if inner.damages.is_suspect() {
         // They were left alone until they were read.
         READ_AT_START

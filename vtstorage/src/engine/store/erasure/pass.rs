@@ -36,6 +36,7 @@ impl StoreInner {
         self.rocks.note_unscoured(&days)?;
         let ids: Vec<ErasureId> = orders.iter().map(|order| order.id).collect();
         let lists: Vec<_> = ids.iter().filter_map(|id| self.erasures.list(*id)).collect();
+        self.erase_from_events()?;
         self.erase_from_blocks(&lists, |looked, all| {
             self.erasures.tell(&ids, |progress| progress.blocks = (looked, all));
         })?;
@@ -73,7 +74,7 @@ impl StoreInner {
         let mut left: Vec<String> = spared.map(|day| format!("the day {}", Date(day))).collect();
         let partitions = sound.into_iter().map(Partition::new);
         let mut names: Vec<String> = partitions.flat_map(|of| [of.chunks, of.index]).collect();
-        names.push(families::WAL.to_owned());
+        names.extend([families::WAL, families::EVENTS].map(str::to_owned));
         match self.erase_from_hints()? {
             true => names.push(families::HINTS.to_owned()),
             false => left.push("hints".to_owned()),

@@ -20,6 +20,18 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
+    /// Any start, for what is known to have happened at about this time.
+    pub(crate) fn around(time: u64) -> Self {
+        Self {
+            known: [time].into(),
+            is_any: true,
+        }
+    }
+
+    pub(crate) fn insert(&mut self, start: u64) {
+        self.known.insert(start);
+    }
+
     pub(crate) fn contains(&self, start: u64) -> bool {
         self.is_any || self.known.contains(&start)
     }

@@ -7,7 +7,7 @@ use crate::engine::rows::{Loaded, RowSet, RowSource as _, SupersededRows, Values
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::recent::{SpanKey, Starts};
 use crate::engine::store::memory::view::{HeadBatch, View};
-use common::ids::TraceId;
+use common::ids::{Epoch, TenantId, TraceId};
 use common::query::{Column, SpanField};
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -21,16 +21,18 @@ const MAX_STORED: usize = 64;
 
 /// Records, the oldest first, and the row of each.
 #[derive(Default)]
-pub(super) struct Found {
-    pub(super) records: Vec<Span>,
-    pub(super) rows: Vec<(Arc<SupersededRows>, u32)>,
+pub(crate) struct Found {
+    pub(crate) records: Vec<Span>,
+    pub(crate) rows: Vec<(Arc<SupersededRows>, u32)>,
+    /// Under which each is stored
+    pub(crate) epochs: Vec<Epoch>,
 }
 
 impl Found {
     /// Adds rows of a source, which are the rows `read` of a batch.
     fn add(
         &mut self,
-        (source, rows): (&Arc<SupersededRows>, &Rows),
+        (source, epoch, rows): (&Arc<SupersededRows>, Epoch, &Rows),
         batch: &SpanBatch,
         read: impl Iterator<Item = usize>,
     ) -> Result<(), StorageError> {
@@ -38,41 +40,45 @@ impl Found {
         for ((row, _), read) in rows.iter().zip(read) {
             self.records.push(reader.span(read)?);
             self.rows.push((source.clone(), *row));
+            self.epochs.push(epoch);
         }
         Ok(())
     }
 
     fn add_head(&mut self, head: &HeadBatch, rows: &Rows) -> Result<(), StorageError> {
         let read = rows.iter().map(|(row, _)| *row as usize);
-        self.add((&head.superseded, rows), &head.batch, read)
+        self.add((&head.superseded, head.batch.epoch, rows), &head.batch, read)
     }
 
     fn add_block(&mut self, block: &StoredBlock, rows: &Rows) -> Result<(), StorageError> {
         let mut wanted = RowSet::empty(block.summary.rows);
         rows.iter().for_each(|(row, _)| wanted.insert(*row));
         let batch = block.open()?.rows(Caching::Keep).read_rows(&wanted.ranges())?;
-        self.add((&block.superseded, rows), &batch, 0..)
+        self.add((&block.superseded, block.epoch(), rows), &batch, 0..)
     }
 }
 
 /// Rows of one source, ascending, with their ids.
 type Rows = Vec<(u32, SpanKey)>;
 
-/// A search for the records of some spans that have arrived.
-pub(super) struct Search<'a> {
+/// A search for the records of some spans.
+pub(crate) struct Search<'a> {
     store: &'a StoreInner,
     view: &'a View,
-    arrived: &'a HeadBatch,
+    tenant: TenantId,
+    /// `None` for all
+    epoch: Option<Epoch>,
     wanted: HashMap<SpanKey, &'a Starts>,
     /// When the records may start
     range: TimeRange,
 }
 
 impl<'a> Search<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         store: &'a StoreInner,
         view: &'a View,
-        arrived: &'a HeadBatch,
+        tenant: TenantId,
+        epoch: Option<Epoch>,
         suspects: &[(&SpanKey, &'a Starts)],
     ) -> Self {
         let ranges = || suspects.iter().map(|(_, starts)| starts.range());
@@ -81,29 +87,46 @@ impl<'a> Search<'a> {
         Self {
             store,
             view,
-            arrived,
+            tenant,
+            epoch,
             wanted: suspects.iter().map(|(key, starts)| (**key, *starts)).collect(),
             range: TimeRange::new(UnixNanos(first), UnixNanos(last)),
         }
     }
 
-    /// The records of those suspects that have several. Heads are looked at only if some suspects `are_recent`.
-    pub(super) fn records(&self, are_recent: bool) -> Result<Found, StorageError> {
-        let mut own = self.rows_of_head(self.arrived);
-        let mut blocks = self.rows_of_blocks(&own)?;
-        let heads = self.view.batches().filter(|head| are_recent && self.may_be_in(head));
-        let mut heads: Vec<_> = heads.map(|head| (head, self.rows_of_head(head))).collect();
-
-        let mut counts: HashMap<SpanKey, usize> = HashMap::new();
-        let in_blocks = blocks.iter_mut().map(|(_, rows)| rows);
-        for rows in in_blocks.chain(heads.iter_mut().map(|(_, rows)| rows)) {
-            rows.retain(|(_, key)| count(&mut counts, *key) <= MAX_STORED);
-        }
+    /// The records of those suspects of a batch that have several. Heads are looked at only if some suspects `are_recent`.
+    pub(super) fn records(&self, arrived: &HeadBatch, are_recent: bool) -> Result<Found, StorageError> {
+        let mut own = self.rows_of_head(arrived);
+        let rows = own.iter().filter_map(|(row, _)| arrived.batch.rows.get(*row as usize));
+        let mut counts = HashMap::new();
+        let mut found = self.read(rows.map(|row| (row.hash, row.trace_id)), are_recent, &mut counts)?;
         for (_, key) in &own {
             count(&mut counts, *key);
         }
         own.retain(|(_, key)| counts.get(key).is_some_and(|records| *records > 1));
+        found.add_head(arrived, &own)?;
+        Ok(found)
+    }
 
+    /// All stored records of the spans, which are of these traces.
+    pub(crate) fn stored(&self, traces: impl Iterator<Item = TraceId>) -> Result<Found, StorageError> {
+        self.read(traces.map(|trace| (trace.hash(), trace)), true, &mut HashMap::new())
+    }
+
+    /// Reads the stored records, and counts them by their ids. `traces` have their hashes.
+    fn read(
+        &self,
+        traces: impl Iterator<Item = (u64, TraceId)>,
+        in_heads: bool,
+        counts: &mut HashMap<SpanKey, usize>,
+    ) -> Result<Found, StorageError> {
+        let mut blocks = self.rows_of_blocks(traces)?;
+        let heads = self.view.batches().filter(|head| in_heads && self.may_be_in(head));
+        let mut heads: Vec<_> = heads.map(|head| (head, self.rows_of_head(head))).collect();
+        let in_blocks = blocks.iter_mut().map(|(_, rows)| rows);
+        for rows in in_blocks.chain(heads.iter_mut().map(|(_, rows)| rows)) {
+            rows.retain(|(_, key)| count(counts, *key) <= MAX_STORED);
+        }
         let mut found = Found::default();
         for (block, rows) in blocks.iter().filter(|(_, rows)| !rows.is_empty()) {
             self.unless_damaged(block, found.add_block(block, rows))?;
@@ -111,16 +134,16 @@ impl<'a> Search<'a> {
         for (head, rows) in heads.iter().filter(|(_, rows)| !rows.is_empty()) {
             found.add_head(head, rows)?;
         }
-        found.add_head(self.arrived, &own)?;
         Ok(found)
     }
 
     fn may_be_in(&self, head: &HeadBatch) -> bool {
-        let (own, other) = (&self.arrived.batch, &head.batch);
-        (own.tenant, own.epoch) == (other.tenant, other.epoch)
-            && self
-                .range
-                .overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start))
+        head.batch.tenant == self.tenant && self.may_be_among(head.batch.epoch, head.min_start, head.max_start)
+    }
+
+    /// Of spans under an epoch that start from `first` to `last`.
+    fn may_be_among(&self, epoch: Epoch, first: u64, last: u64) -> bool {
+        self.epoch.is_none_or(|own| own == epoch) && self.range.overlaps(UnixNanos(first), UnixNanos(last))
     }
 
     fn is_wanted(&self, key: SpanKey, start: u64) -> bool {
@@ -137,21 +160,20 @@ impl<'a> Search<'a> {
         rows
     }
 
-    /// `own` are the suspects' rows in the batch that has arrived.
-    fn rows_of_blocks(&self, own: &Rows) -> Result<Vec<(Arc<StoredBlock>, Rows)>, StorageError> {
-        let batch = &self.arrived.batch;
+    fn rows_of_blocks(
+        &self,
+        traces: impl Iterator<Item = (u64, TraceId)>,
+    ) -> Result<Vec<(Arc<StoredBlock>, Rows)>, StorageError> {
         let may_have_any = |block: &Arc<StoredBlock>| {
-            let (first, last) = (block.summary.min_start, block.summary.max_start);
-            block.epoch() == batch.epoch && self.range.overlaps(UnixNanos(first), UnixNanos(last))
+            self.may_be_among(block.epoch(), block.summary.min_start, block.summary.max_start)
         };
         let days = self.view.of_days(self.range);
         if !days.blocks().rev().any(may_have_any) {
             return Ok(Vec::new());
         }
-        let rows = own.iter().filter_map(|(row, _)| batch.rows.get(*row as usize));
-        let traces: BTreeSet<(u64, TraceId)> = rows.map(|row| (row.hash, row.trace_id)).collect();
+        let traces: BTreeSet<(u64, TraceId)> = traces.collect();
         let hashes: Vec<u64> = traces.iter().map(|(hash, _)| *hash).collect();
-        let indexed = self.store.blocks_of_traces(&days, batch.tenant, &hashes)?;
+        let indexed = self.store.blocks_of_traces(&days, self.tenant, &hashes)?;
         let mut blocks: BTreeMap<BlockId, (Arc<StoredBlock>, Vec<_>)> = BTreeMap::new();
         for (trace, indexed) in traces.into_iter().zip(indexed) {
             for block in indexed.into_iter().filter(may_have_any) {
@@ -172,7 +194,7 @@ impl<'a> Search<'a> {
         let mut source = open.rows(Caching::Keep);
         let mut of_traces: Vec<(u32, u64)> = Vec::new();
         for (hash, id) in traces {
-            let rows = source.trace_rows(self.arrived.batch.tenant, *id)?;
+            let rows = source.trace_rows(self.tenant, *id)?;
             of_traces.extend(rows.into_iter().map(|row| (row, *hash)));
         }
         if let Some(current) = self.view.current_rows_of_block(block) {

@@ -14,7 +14,7 @@ use crate::engine::store::memory::recent::Suspects;
 use crate::engine::store::memory::view::HeadBatch;
 use common::otlp::encode::protobuf;
 use common::span::repeats::{Joined, Sameness, join, repeats};
-use find::Search;
+pub(super) use find::{Found, Search};
 
 /// So many suspects are looked at together: their records are in memory as owned spans.
 const AT_A_TIME: usize = 4_096;
@@ -40,7 +40,8 @@ impl StoreInner {
         let (mut settled, mut joined) = (Settled::default(), Vec::new());
         let all: Vec<_> = suspects.spans.iter().collect();
         for some in all.chunks(AT_A_TIME) {
-            let found = Search::new(self, &view, arrived, some).records(suspects.are_recent)?;
+            let search = Search::new(self, &view, arrived.batch.tenant, Some(arrived.batch.epoch), some);
+            let found = search.records(arrived, suspects.are_recent)?;
             for mut places in repeats(&found.records, sameness) {
                 settled.repeats += places.len() as u64 - 1;
                 match join(&found.records, &places) {

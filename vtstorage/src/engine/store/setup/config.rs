@@ -95,6 +95,14 @@ pub struct StorageConfig {
     #[arg(long = "storage.maxRecentSpans", default_value_t = 3_000_000)]
     pub storage_max_recent_spans: usize,
 
+    /// Maximum time that gen_ai.* events, sent as log records, wait for their span. Then they are dropped. A restart begins it anew
+    #[arg(long = "storage.maxEventWait", default_value = "1h")]
+    pub storage_max_event_wait: Period,
+
+    /// Disk space for such events that wait. Beyond it, the oldest of the tenant that has most are dropped
+    #[arg(long = "storage.maxWaitingEventBytes", default_value = "256MiB")]
+    pub storage_max_waiting_event_bytes: ByteSize,
+
     /// Number of days that spans can be written to at the same time
     #[arg(long = "storage.maxOpenPartitions", default_value_t = 8)]
     pub storage_max_open_partitions: usize,

@@ -11,7 +11,8 @@ use common::cluster::{
 use common::erasure::{ErasureList, Holder, ListedSpan, Target, sha256};
 use common::ids::{Epoch, RequestId, SpanId, TenantId};
 use common::otlp::encode::protobuf;
-use common::span::{Resource, Span, SpanKind};
+use common::span::carried::CARRIER;
+use common::span::{Event, Resource, Span, SpanKind};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use std::path::Path;
@@ -138,6 +139,40 @@ async fn it_leaves_the_log_blocks_and_the_files_of_blocks_that_were_merged() {
             write_spans(&engine, &all(7)).await;
             assert_eq!(in_sight(&engine.view()), rest(spans, &target));
             assert_eq!(files_with_secret(dir.path()), 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn it_leaves_events_that_wait_for_their_span_or_have_met_it() {
+    let of_events = attribute(Holder::Event, "password");
+    for target in [Target::Traces, Target::Spans, of_events.clone()] {
+        for is_span_first in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = open(dir.path(), &[]);
+            let mut bare = span(LEAKY);
+            let event = Event {
+                time: bare.start,
+                attributes: std::mem::take(&mut bare.attributes),
+                ..Event::default()
+            };
+            let carrier = |start| Span {
+                kind: CARRIER,
+                start: UnixNanos(bare.start.0 + start),
+                events: vec![event.clone()],
+                ..bare.clone()
+            };
+            if is_span_first {
+                write_spans(&engine, std::slice::from_ref(&bare)).await;
+            }
+            write_spans(&engine, &[carrier(1)]).await;
+            assert!(files_with_secret(dir.path()) > 0);
+            erase(&engine, target.clone()).await;
+            write_spans(&engine, &[carrier(2), bare.clone()]).await;
+            assert_eq!(files_with_secret(dir.path()), 0, "{target:?} {is_span_first}");
+            let attributes = |span: &Span| span.events.iter().map(|of| of.attributes.len()).collect();
+            let left: Vec<Vec<usize>> = in_sight(&engine.view()).iter().map(attributes).collect();
+            assert_eq!(left, if target == of_events { vec![vec![0]] } else { vec![] });
         }
     }
 }

@@ -11,6 +11,10 @@ pub(crate) fn describe() {
     describe_gauges();
     describe_bin();
     metrics::describe_gauge!(
+        "vt_genai_events_waiting_bytes",
+        "Size of the gen_ai.* events that wait for their span"
+    );
+    metrics::describe_gauge!(
         "vt_rocksdb_background_errors",
         "Flushes and compactions of RocksDB that failed since the start"
     );
@@ -123,6 +127,7 @@ impl StoreInner {
         gauge("vt_storage_rows", stats.rows as f64);
         gauge("vt_head_spans", stats.head_rows as f64);
         gauge("vt_head_bytes", stats.head_bytes as f64);
+        gauge("vt_genai_events_waiting_bytes", self.waiting_events.bytes() as f64);
         gauge("vt_wal_bytes", stats.wal_bytes as f64);
         gauge("vt_header_bytes", stats.header_bytes as f64);
         gauge("vt_memtable_bytes", stats.memtable_bytes as f64);

@@ -93,6 +93,10 @@ impl StoreInner {
         self.keep_bin(|_| {})?;
         if !self.rocks.is_full() {
             self.expire_requests()?;
+            self.drop_excess_events()?;
+            if retention {
+                self.reclaim_events()?;
+            }
         }
         // On a full disk above all: nothing else may make room.
         if retention {

@@ -1,4 +1,4 @@
-//! Taking spans: a client's request (`append`), or a node's part of several (`replica`).
+//! Taking spans: a client's request (`append`), or a node's part of several (`replica`). Either may have `events`.
 //!
 //! The order of the steps is what makes a write safe: its request ids are claimed, so that a repeat waits; it is decoded, so
 //! that nothing unreadable enters the log; one commit writes the record and the ids to the log; its spans enter the open
@@ -9,6 +9,7 @@
 
 mod append;
 mod cut;
+mod events;
 mod replica;
 mod sift;
 

@@ -39,7 +39,7 @@ impl Sifted {
 
     /// All that is left of the batch, as a `TracesData` message. By way of that nothing of the other rows is carried along: no text in
     /// the batch's arena, and no resource that only they had.
-    fn rest(&self, batch: &SpanBatch) -> Result<Vec<u8>, StorageError> {
+    pub(super) fn rest(&self, batch: &SpanBatch) -> Result<Vec<u8>, StorageError> {
         let stays = |row: &usize| self.rows.binary_search_by_key(row, |(row, _)| *row).is_err();
         let mut out = MessageWriter::default();
         batch.write_otlp((0..batch.rows.len()).filter(stays).collect(), &mut out)?;
