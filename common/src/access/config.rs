@@ -1,20 +1,19 @@
 //! The flag of access, and what it makes.
 
 use super::cluster_secrets::ClusterSecrets;
-use super::credentials::Shown;
 use super::file;
 use super::gate::Gate;
 use super::hosts::HostName;
 use super::needs::Needs;
-use super::sessions;
-use super::users::{Unknown, Users};
+use super::providers::Remotes;
+use super::users::Users;
 use crate::reload::Reloaded;
 use crate::tenancy::Tenants;
 use clap::Args;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use std::io;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Who may do what.
 #[derive(Args, Clone, Debug, Default)]
@@ -45,17 +44,6 @@ pub enum AccessError {
     NoRandomness,
 }
 
-/// Why nobody is signed in.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum NotSignedIn {
-    #[error("the name or the password is wrong")]
-    Wrong,
-    #[error("too many passwords are being checked: try again")]
-    TooMany,
-    #[error("this server knows no users: everybody may ask")]
-    NoUsers,
-}
-
 /// The users of a program, if it asks who its clients are. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Access(Option<Reloaded<Users>>);
@@ -75,7 +63,9 @@ impl AccessConfig {
         SystemRandom::new()
             .fill(&mut own_key)
             .map_err(|_| AccessError::NoRandomness)?;
-        Reloaded::watch("users", files, move || read(&path, &secrets, &own_key)).map(|users| Access(Some(users)))
+        let remotes = Remotes::default();
+        Reloaded::watch("users", files, move || read(&path, &secrets, &own_key, &remotes))
+            .map(|users| Access(Some(users)))
     }
 }
 
@@ -90,48 +80,25 @@ impl Access {
         self.0.is_some()
     }
 
-    /// The header `set-cookie` that begins a session of this user's browser; with `tls` one for secure connections alone. `peer` is
-    /// the other end of its connection.
-    ///
-    /// # Errors
-    /// When there is no such user, or no time to look.
-    pub async fn sign_in(
-        &self,
-        name: String,
-        password: String,
-        peer: Option<IpAddr>,
-        tls: bool,
-    ) -> Result<String, NotSignedIn> {
-        let users = self.0.as_ref().map(Reloaded::load_full).ok_or(NotSignedIn::NoUsers)?;
-        let shown = Shown::Basic {
-            whole: format!("{}:{name}:{password}", name.len()).into_bytes(),
-            password: password.into_bytes(),
-            name,
-        };
-        users.sign_in(shown, peer, tls).await.map_err(|unknown| match unknown {
-            Unknown::TooMany => NotSignedIn::TooMany,
-            Unknown::Wrong | Unknown::NothingShown => {
-                metrics::counter!("vt_requests_refused_total", "reason" => "unauthenticated").increment(1);
-                NotSignedIn::Wrong
-            }
-        })
-    }
-
-    /// The headers `set-cookie` that end a session.
-    pub fn sign_out(&self, tls: bool) -> Vec<String> {
-        sessions::end(tls)
+    /// As the file has them now.
+    pub(super) fn users(&self) -> Option<Arc<Users>> {
+        self.0.as_ref().map(Reloaded::load_full)
     }
 }
 
-fn read(path: &Path, secrets: &ClusterSecrets, own_key: &[u8]) -> Result<Users, AccessError> {
+fn read(path: &Path, secrets: &ClusterSecrets, own_key: &[u8], remotes: &Remotes) -> Result<Users, AccessError> {
     let text = crate::text::read(path).map_err(|error| AccessError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
-    let users = file::read(&text, secrets, own_key).map_err(|reason| AccessError::Bad {
+    let users = file::read(&text, secrets, own_key, remotes).map_err(|reason| AccessError::Bad {
         path: path.to_owned(),
         reason,
     })?;
-    tracing::info!(users = users.len(), "requests need credentials");
+    tracing::info!(
+        users = users.len(),
+        providers = users.providers.len(),
+        "requests need credentials"
+    );
     Ok(users)
 }

@@ -2,10 +2,10 @@
 
 use super::cluster_secrets::ClusterSecrets;
 use super::needs::Right;
+use super::providers::{self, GrantForm, ProviderForm, Remotes};
 use super::sessions::{Keys, Sessions};
-use super::user::{Digest, Rights, User};
+use super::user::{Digest, Grant, Proof, User};
 use super::users::Users;
-use crate::tenancy::TenantPattern;
 use crate::text::look_alikes;
 use bcrypt::HashParts;
 use serde::Deserialize;
@@ -23,8 +23,13 @@ struct Form {
     #[serde(default)]
     open: Vec<Open>,
     session_key: Option<String>,
+    public_url: Option<String>,
     #[serde(default, rename = "user")]
     users: Vec<UserForm>,
+    #[serde(default, rename = "provider")]
+    providers: Vec<ProviderForm>,
+    #[serde(default, rename = "grant")]
+    grants: Vec<GrantForm>,
 }
 
 /// What is answered without credentials.
@@ -41,36 +46,14 @@ struct UserForm {
     name: String,
     password_hash: Option<String>,
     token_sha256: Option<String>,
-    rights: Vec<RightForm>,
+    rights: Vec<Right>,
     #[serde(default)]
     tenants: Vec<String>,
 }
 
-#[derive(Deserialize, Clone, Copy)]
-#[serde(rename_all = "lowercase")]
-enum RightForm {
-    Insert,
-    Select,
-    Metrics,
-    Admin,
-    Erase,
-}
-
-impl From<RightForm> for Right {
-    fn from(form: RightForm) -> Self {
-        match form {
-            RightForm::Insert => Self::Insert,
-            RightForm::Select => Self::Select,
-            RightForm::Metrics => Self::Metrics,
-            RightForm::Admin => Self::Admin,
-            RightForm::Erase => Self::Erase,
-        }
-    }
-}
-
 /// Reads the text of a file. Where it has no key for sessions, it follows from the cluster's secrets, or `own_key` is one. The error
-/// shows no secret.
-pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8]) -> Result<Users, String> {
+/// shows no secret. `remotes` has what is known of providers from before a change of the file.
+pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8], remotes: &Remotes) -> Result<Users, String> {
     let form: Form = toml::from_str(text).map_err(|error| described(text, &error))?;
     let mut names = HashSet::new();
     for user in &form.users {
@@ -92,11 +75,12 @@ pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8]) -> Resu
     let (health, metrics) = (open(Open::Health), open(Open::Metrics));
     let users: Result<Vec<User>, String> = form.users.into_iter().map(user).collect();
     let users = users?;
+    let providers = providers::read(form.public_url.as_deref(), form.providers, form.grants, remotes)?;
     // A full disk and some editors leave an empty file, which would lock everybody out.
-    if users.is_empty() {
-        return Err("no [[user]] is in it, so that nobody could do anything".to_owned());
+    if users.is_empty() && providers.is_empty() {
+        return Err("no [[user]] and no [[provider]] is in it, so that nobody could do anything".to_owned());
     }
-    Ok(Users::new(users, sessions, health, metrics))
+    Ok(Users::new(users, providers, sessions, health, metrics))
 }
 
 /// The parser's message with its line. The line's text may be a secret and is not shown.
@@ -115,30 +99,14 @@ fn user(form: UserForm) -> Result<User, String> {
     if form.password_hash.is_none() && form.token_sha256.is_none() {
         return Err(of("password_hash or token_sha256 must be given"));
     }
-    if form.rights.is_empty() {
-        return Err(of("rights must name some of insert, select, metrics, admin, erase"));
-    }
-    let rights = form.rights.into_iter().map(Right::from).collect::<Rights>();
-    let of_tenants = [Right::Insert, Right::Select, Right::Erase];
-    if form.tenants.is_empty() && of_tenants.into_iter().any(|right| rights.has(right)) {
-        return Err(of("tenants must be given, such as [\"0:0\"], or [\"*\"] for all"));
-    }
-    let tenants: Result<Vec<TenantPattern>, _> = form.tenants.iter().map(|text| text.parse()).collect();
-    Ok(User {
-        tenants: tenants.map_err(|error| of(&error.to_string()))?,
-        password: form
-            .password_hash
-            .map(|hash| password(&hash))
-            .transpose()
-            .map_err(|error| of(&error))?,
-        token: form
-            .token_sha256
-            .map(|hex| token(&hex))
-            .transpose()
-            .map_err(|error| of(&error))?,
-        rights,
-        name: name.into(),
-    })
+    let grant = Grant::new(&form.rights, &form.tenants).map_err(|error| of(&error))?;
+    let password = form.password_hash.as_deref().map(password).transpose();
+    let token = form.token_sha256.as_deref().map(token).transpose();
+    let proof = Proof::File {
+        password: password.map_err(|error| of(&error))?,
+        token: token.map_err(|error| of(&error))?,
+    };
+    Ok(User::new(name.into(), vec![grant], proof))
 }
 
 /// `hash` may be the whole line that `htpasswd` prints, with the user's name before a colon.
@@ -170,7 +138,7 @@ mod tests {
     const HASH: &str = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOxSg445d458Muh7DAHskb6QbtCvdxcie";
 
     fn refused(text: &str) -> String {
-        let read = read(text, &ClusterSecrets::default(), &[0; 32]);
+        let read = read(text, &ClusterSecrets::default(), &[0; 32], &Remotes::default());
         read.err().unwrap_or_else(|| panic!("taken: {text}"))
     }
 

@@ -1,14 +1,16 @@
 //! The gate: each request passes it before its route is looked up.
 
-use super::credentials::{Shown, shown};
 use super::cross_site::is_cross_site;
 use super::needs::{Need, Needs, Right};
+use super::providers::{GROUPS_ARE_CUT, ProviderError};
 use super::refusal::Refusal;
 use super::sessions::{self, Claim};
 use super::user::{User, UserName, Visitor};
 use super::users::{Unknown, Users};
+use crate::audit::Trail;
 use crate::ids::TenantId;
 use crate::reload::Reloaded;
+use crate::rpc_status::Spoken;
 use crate::tenancy::{self, OtherTenants, TenantError, Tenants};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue};
@@ -28,10 +30,8 @@ pub struct Gate {
 
 /// Whose a request is.
 struct Admitted {
-    /// Where it is about one
-    tenant: Option<TenantId>,
-    /// Further tenants that it asks about
-    others: OtherTenants,
+    /// Those that it is about; most have one
+    tenants: Vec<TenantId>,
     /// Where users are known
     user: Option<Arc<User>>,
 }
@@ -54,18 +54,19 @@ impl Gate {
         let need = self.needs.at(request.uri().path());
         // Browsers send cookies with whatever a page has them send, as long as it is of the same site.
         let session = sessions::claim(request.headers()).filter(|_| !is_cross_site(request));
-        let admitted = self.decide(need, request.headers(), session, peer).await;
+        let trail = Trail::of(request.extensions());
+        let admitted = self.decide(need, request.headers(), session, peer, &trail).await;
         match admitted {
-            Ok(Admitted { tenant, others, user }) => {
-                if let Some(tenant) = tenant {
-                    name(request.headers_mut(), tenant);
-                }
-                if !others.0.is_empty() {
-                    request.extensions_mut().insert(others);
+            Ok(Admitted { tenants, user }) => {
+                if let Some((first, others)) = tenants.split_first() {
+                    name(request.headers_mut(), *first);
+                    if !others.is_empty() {
+                        request.extensions_mut().insert(OtherTenants(others.to_vec()));
+                    }
                 }
                 if let Some(user) = user {
                     request.extensions_mut().insert(UserName(user.name.clone()));
-                    request.extensions_mut().insert(Visitor(user));
+                    request.extensions_mut().insert(Visitor { user, asked: tenants });
                 }
                 Ok(())
             }
@@ -91,63 +92,74 @@ impl Gate {
         headers: &HeaderMap,
         session: Option<Claim>,
         peer: Option<IpAddr>,
+        trail: &Trail,
     ) -> Result<Admitted, Refusal> {
-        let users = self.users.as_ref().map(Reloaded::load_full);
-        let user = match &users {
-            Some(users) if !is_open(need, users) => Some(known(users, headers, session, peer).await?),
+        let user = match self.users.as_ref().map(Reloaded::load_full) {
+            Some(users) if !is_open(need, &users) => {
+                let found = users.sender(headers, session, peer).await;
+                let streams = need == Need::SelectTogether && Spoken::of(headers) == Spoken::Grpc;
+                Some(found.map_err(|unknown| refusal(unknown, streams && !users.providers.is_empty(), trail))?)
+            }
             _ => None,
         };
+        if let Some(user) = &user {
+            trail.user(&user.name);
+        }
+        let tenants = self.allowed(need, headers, user.as_deref(), trail)?;
+        Ok(Admitted { tenants, user })
+    }
+
+    /// The tenants that a request is about, if its user has the right in each of them.
+    fn allowed(
+        &self,
+        need: Need,
+        headers: &HeaderMap,
+        user: Option<&User>,
+        trail: &Trail,
+    ) -> Result<Vec<TenantId>, Refusal> {
         let right = match need {
             Need::Right(right) => right,
             Need::SelectTogether => Right::Select,
             Need::Upkeep | Need::OrderToAll => Right::Admin,
-            Need::Health | Need::Nothing | Need::Nodes => {
-                return Ok(Admitted {
-                    tenant: None,
-                    others: OtherTenants::default(),
-                    user: user.cloned(),
-                });
-            }
+            Need::Health | Need::Nothing | Need::Nodes => return Ok(Vec::new()),
         };
-        if let Some(user) = user
-            && !user.rights.has(right)
-        {
-            return Err(Refusal::Forbidden(format!("the user has no right to {}", verb(right))));
+        if let Some(user) = user.filter(|user| !user.has(right)) {
+            return Err(forbidden(user, format!("the user has no right to {}", verb(right))));
         }
-        let named = match right {
-            Right::Insert | Right::Select | Right::Erase => {
-                self.tenants(headers, user.map(|user| &**user), need == Need::SelectTogether)?
-            }
-            Right::Metrics | Right::Admin => Vec::new(),
-        };
-        let mut named = named.into_iter();
-        Ok(Admitted {
-            tenant: named.next(),
-            others: OtherTenants(named.collect()),
-            user: user.cloned(),
-        })
+        if !right.is_in_tenants() {
+            return Ok(Vec::new());
+        }
+        let own = user.map(|user| user.own_tenant(right)).unwrap_or_default();
+        let tenants = self.tenants(headers, own, need == Need::SelectTogether)?;
+        if let Some(user) = user
+            && let Some(foreign) = tenants.iter().find(|tenant| !user.has_in(right, **tenant))
+        {
+            trail.detail("tenant", foreign.to_string());
+            let reason = if user.has_in(Right::Select, *foreign) {
+                format!("the user has no right to {} in this tenant", verb(right))
+            } else {
+                "the user may not name this tenant".to_owned()
+            };
+            return Err(forbidden(user, reason));
+        }
+        Ok(tenants)
     }
 
-    /// The tenants that a request is about: one, unless it may name several.
-    fn tenants(&self, headers: &HeaderMap, user: Option<&User>, several: bool) -> Result<Vec<TenantId>, Refusal> {
+    /// The tenants that a request is about: one, unless it may name `several`; `own` if it names none.
+    fn tenants(&self, headers: &HeaderMap, own: TenantId, several: bool) -> Result<Vec<TenantId>, Refusal> {
         let known = self.tenants.as_ref().map(Reloaded::load_full);
         let invalid = |error: TenantError| Refusal::Invalid(error.to_string());
         let together = match &known {
             Some(known) if several => tenancy::together(headers, known).map_err(invalid)?,
             _ => None,
         };
-        let tenants = match together {
-            Some(tenants) => tenants,
-            None => {
-                let named = tenancy::named(headers, known.as_deref()).map_err(invalid)?;
-                vec![named.unwrap_or_else(|| user.map(User::own_tenant).unwrap_or_default())]
-            }
-        };
-        match user {
-            Some(user) if !tenants.iter().all(|tenant| user.may_name(*tenant)) => {
-                Err(Refusal::Forbidden("the user may not name this tenant".to_owned()))
-            }
-            _ => Ok(tenants),
+        match together {
+            Some(tenants) => Ok(tenants),
+            None => Ok(vec![
+                tenancy::named(headers, known.as_deref())
+                    .map_err(invalid)?
+                    .unwrap_or(own),
+            ]),
         }
     }
 }
@@ -172,23 +184,38 @@ fn verb(right: Right) -> &'static str {
     }
 }
 
-async fn known<'u>(
-    users: &'u Users,
-    headers: &HeaderMap,
-    session: Option<Claim>,
-    peer: Option<IpAddr>,
-) -> Result<&'u Arc<User>, Refusal> {
-    let shown = shown(headers);
-    if let (Shown::Nothing, Some(session)) = (&shown, session)
-        && let Some(user) = users.by_session(&session)
-    {
-        return Ok(user);
-    }
-    users.find(shown, peer).await.map_err(|unknown| match unknown {
-        Unknown::NothingShown => Refusal::Unauthenticated("credentials are needed"),
-        Unknown::Wrong => Refusal::Unauthenticated("the credentials are wrong"),
-        Unknown::TooMany => Refusal::Busy("too many passwords are being checked"),
+fn forbidden(user: &User, reason: String) -> Refusal {
+    Refusal::Forbidden(if user.groups_are_cut() {
+        format!("{reason}; {GROUPS_ARE_CUT}")
+    } else {
+        reason
     })
+}
+
+/// What somebody is told who is not known. With `may_be_grafana`, he may expect that a user's token came along.
+fn refusal(unknown: Unknown, may_be_grafana: bool, trail: &Trail) -> Refusal {
+    match unknown {
+        Unknown::NothingShown if may_be_grafana => Refusal::Unauthenticated(
+            "credentials are needed; Grafana forwards no user's token when it streams: turn streaming off in the data source, or give \
+             it credentials of its own"
+                .to_owned(),
+        ),
+        Unknown::NothingShown => Refusal::Unauthenticated("credentials are needed".to_owned()),
+        Unknown::Wrong => Refusal::Unauthenticated("the credentials are wrong".to_owned()),
+        Unknown::TooMany => Refusal::Busy("too many passwords are being checked".to_owned()),
+        Unknown::Token(error) => {
+            trail.refused(&error.reason());
+            match &error {
+                ProviderError::Refused { .. } => Refusal::Unauthenticated(error.to_string()),
+                ProviderError::NoGrant { user, .. } => {
+                    trail.user(user);
+                    Refusal::Forbidden(error.to_string())
+                }
+                // Senders drop their spans at 401, and keep them at 503.
+                ProviderError::Away => Refusal::Busy(error.to_string()),
+            }
+        }
+    }
 }
 
 /// Replaces all that names a tenant.

@@ -1,9 +1,11 @@
 //! What requests need, by their paths.
 
 use axum::http::Method;
+use serde::Deserialize;
 
 /// What a user may do.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Right {
     /// Send spans
     Insert,
@@ -15,6 +17,13 @@ pub enum Right {
     Admin,
     /// Erase spans. No other right includes it
     Erase,
+}
+
+impl Right {
+    /// Whether it holds in some tenants, and not for the whole program.
+    pub(super) fn is_in_tenants(self) -> bool {
+        matches!(self, Self::Insert | Self::Select | Self::Erase)
+    }
 }
 
 /// What a request needs.

@@ -1,6 +1,6 @@
 //! Sessions of people who sign in with a browser: a cookie that says who it is and until when, signed. The server keeps nothing
 //! of it, so any node that has the key knows the user. Whoever is no longer in the file of users, or has another password
-//! there, has no session.
+//! there, has no session. For a user of a provider, whom the file does not have, the cookie also has a [`Ticket`].
 
 use super::cluster_secrets::ClusterSecrets;
 use super::user::User;
@@ -16,6 +16,8 @@ const NAME: &str = "vt_session";
 const SECURE_NAME: &str = "__Host-vt_session";
 /// How long nobody has to sign in again.
 const LIFE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Seconds by which the node that began a session may be ahead of this one.
+const SKEW: u64 = 60;
 
 /// Makes and reads cookies.
 pub(super) struct Sessions(Keys);
@@ -53,6 +55,23 @@ impl Keys {
     }
 }
 
+/// What a session says of a user whom the file does not have.
+pub(super) struct Ticket<'t> {
+    pub(super) name: &'t str,
+    /// Kept in the cookie, where its user can read it
+    pub(super) content: &'t [u8],
+    /// Only signed: the session counts as long as they are the same
+    pub(super) terms: &'t str,
+}
+
+impl Ticket<'_> {
+    fn signed(&self, until: u64) -> Vec<u8> {
+        let Self { name, content, terms } = self;
+        let head = format!("session 2 {until} {} {} {name}{terms}", name.len(), terms.len());
+        [head.as_bytes(), content].concat()
+    }
+}
+
 /// What a cookie says before anybody has looked whether it is true.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
@@ -60,6 +79,8 @@ pub(super) struct Claim {
     /// Seconds since 1970
     until: u64,
     mark: Vec<u8>,
+    /// That of a ticket
+    content: Vec<u8>,
 }
 
 impl Sessions {
@@ -67,27 +88,59 @@ impl Sessions {
         Self(keys)
     }
 
+    /// Those that are taken. The first one signs.
+    pub(super) fn keys(&self) -> Vec<Key> {
+        self.0.all()
+    }
+
+    /// Whether other processes can have the key.
+    pub(super) fn are_shared(&self) -> bool {
+        !matches!(&self.0, Keys::OfCluster(secrets, _) if secrets.now().is_empty())
+    }
+
     /// The header `set-cookie` that begins a session. With `tls` the browser sends it over nothing else.
     pub(super) fn begin(&self, user: &User, tls: bool) -> String {
         let until = now() + LIFE.as_secs();
-        let signature = self.0.all().first().map(|key| sign(key, &signed(user, until)));
-        let mark = signature.map(|signature| BASE64.encode(signature)).unwrap_or_default();
-        let name = if tls { SECURE_NAME } else { NAME };
+        let value = self.value(&user.name, until, &signed(user, until));
+        cookie(cookie_name(tls), &value, LIFE, tls)
+    }
+
+    /// The same for the user of a ticket.
+    pub(super) fn begin_with(&self, ticket: &Ticket<'_>, life: Duration, tls: bool) -> String {
+        let until = now() + life.as_secs();
+        let value = self.value(ticket.name, until, &ticket.signed(until));
         cookie(
-            name,
-            &format!("{}.{until}.{mark}", BASE64.encode(&*user.name)),
-            LIFE,
+            cookie_name(tls),
+            &format!("{value}.{}", BASE64.encode(ticket.content)),
+            life,
             tls,
         )
     }
 
     /// Whether a claim is `user`'s own, and holds still.
     pub(super) fn is_true(&self, claim: &Claim, user: &User) -> bool {
-        let (now, latest) = (now(), now() + LIFE.as_secs());
-        let signed = signed(user, claim.until);
-        let is_signed = |key: &Key| verify(key, &signed, &claim.mark).is_ok();
-        (now..=latest).contains(&claim.until) && self.0.all().iter().any(is_signed)
+        claim.until <= now() + LIFE.as_secs() + SKEW && self.holds(claim, &signed(user, claim.until))
     }
+
+    /// The content of a claim's ticket, if it was made under these terms, and holds still.
+    pub(super) fn content<'c>(&self, claim: &'c Claim, terms: &str) -> Option<&'c [u8]> {
+        let (name, content) = (claim.name.as_str(), claim.content.as_slice());
+        let signed = Ticket { name, content, terms }.signed(claim.until);
+        self.holds(claim, &signed).then_some(content)
+    }
+
+    fn value(&self, name: &str, until: u64, signed: &[u8]) -> String {
+        let mark = self.keys().first().map(|key| BASE64.encode(sign(key, signed)));
+        format!("{}.{until}.{}", BASE64.encode(name), mark.unwrap_or_default())
+    }
+
+    fn holds(&self, claim: &Claim, signed: &[u8]) -> bool {
+        now() <= claim.until && self.keys().iter().any(|key| verify(key, signed, &claim.mark).is_ok())
+    }
+}
+
+fn cookie_name(tls: bool) -> &'static str {
+    if tls { SECURE_NAME } else { NAME }
 }
 
 /// The headers `set-cookie` that end a session. Over TLS there may be one of before, too.
@@ -111,29 +164,37 @@ fn cookie(name: &str, value: &str, life: Duration, tls: bool) -> String {
 
 /// What is signed. The password is in it by its hash, so that another one ends the session.
 fn signed(user: &User, until: u64) -> Vec<u8> {
-    let password = user.password.as_deref().unwrap_or_default();
+    let password = user.password().unwrap_or_default();
     format!("session 1 {until} {} {}{password}", user.name.len(), user.name).into_bytes()
 }
 
 /// The claim of a request's cookie. One that no other host can have set counts first.
 pub(super) fn claim(headers: &HeaderMap) -> Option<Claim> {
-    let named = |wanted: &str| {
-        let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-        cookies.flat_map(|all| all.split(';')).find_map(|cookie| {
-            let (name, value) = cookie.trim().split_once('=')?;
-            (name == wanted).then_some(value)
-        })
-    };
+    let named = |name| cookie_named(headers, name);
     let mut parts = named(SECURE_NAME).or_else(|| named(NAME))?.split('.');
     let name = BASE64.decode(parts.next()?).ok()?;
     Some(Claim {
         name: String::from_utf8(name).ok()?,
         until: parts.next()?.parse().ok()?,
         mark: BASE64.decode(parts.next()?).ok()?,
+        content: BASE64.decode(parts.next().unwrap_or_default()).ok()?,
     })
 }
 
-fn now() -> u64 {
+/// The value of a request's cookie.
+pub(super) fn cookie_named<'h>(headers: &'h HeaderMap, wanted: &str) -> Option<&'h str> {
+    let cookies = headers
+        .get_all(COOKIE)
+        .into_iter()
+        .filter_map(|value| value.to_str().ok());
+    cookies.flat_map(|all| all.split(';')).find_map(|cookie| {
+        let (name, value) = cookie.trim().split_once('=')?;
+        (name == wanted).then_some(value)
+    })
+}
+
+/// Seconds since 1970.
+pub(super) fn now() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
@@ -142,17 +203,15 @@ fn now() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::Rights;
+    use super::super::user::Proof;
     use super::*;
 
     fn user(name: &str, password: &str) -> User {
-        User {
-            name: name.into(),
-            rights: Rights::default(),
-            tenants: Vec::new(),
+        let proof = Proof::File {
             password: Some(password.to_owned()),
             token: None,
-        }
+        };
+        User::new(name.into(), Vec::new(), proof)
     }
 
     fn with_key(key: &[u8]) -> Sessions {
@@ -194,6 +253,33 @@ mod tests {
             },
             &ann
         ));
+    }
+
+    #[test]
+    fn a_ticket_counts_unchanged_under_its_terms_and_for_its_time() {
+        let own = with_key(b"key");
+        let ticket = Ticket {
+            name: "company:ann",
+            content: b"sre",
+            terms: "a",
+        };
+        let claim = sent_back(&own.begin_with(&ticket, LIFE, false)).unwrap();
+        assert_eq!(own.content(&claim, "a"), Some(&b"sre"[..]));
+        assert_eq!(
+            own.content(&claim, "b").or(with_key(b"other").content(&claim, "a")),
+            None
+        );
+        let changes: [&dyn Fn(&mut Claim); 4] = [
+            &|claim| claim.name.push('e'),
+            &|claim| claim.content.push(1),
+            &|claim| claim.until += 1,
+            &|claim| (claim.until, claim.mark) = (1_000, sign(&own.keys()[0], &ticket.signed(1_000)).as_ref().to_vec()),
+        ];
+        for change in changes {
+            let mut changed = claim.clone();
+            change(&mut changed);
+            assert_eq!(own.content(&changed, "a"), None);
+        }
     }
 
     #[test]

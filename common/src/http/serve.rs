@@ -23,6 +23,8 @@ use tokio::time::Instant;
 
 /// How often a silent HTTP/2 peer is asked whether it is still there.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
+/// Bytes of all headers of a request over HTTP/2. Grafana forwards two tokens of a user, each of which may name 200 groups.
+const HEADERS_OF_HTTP2: u32 = 32 << 10;
 /// The wait after a failed accept, which mostly means that there are no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -106,6 +108,7 @@ fn connection_builder(limits: ConnectionLimits) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .max_header_list_size(HEADERS_OF_HTTP2)
         .keep_alive_interval(PING_INTERVAL);
     builder
 }

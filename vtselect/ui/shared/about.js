@@ -40,6 +40,7 @@ export async function services() {
 const UNKNOWN = {
   version: '',
   user: null,
+  groups_are_cut: false,
   rights: ['select'],
   tenant: '',
   tenants: [],

@@ -26,6 +26,8 @@ export interface About {
   tenants: { id: string; name: string | null }[];
   /** The user may name others too, but has to know them. */
   more_tenants: boolean;
+  /** His provider has left out groups, so that he may lack rights or tenants. */
+  groups_are_cut: boolean;
   retention_ns: number | null;
   limits: { traces: number; query_seconds: number; query_memory_bytes: number } | null;
   links: LinkTemplate[];

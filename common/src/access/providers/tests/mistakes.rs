@@ -1,0 +1,81 @@
+//! What people get wrong in `[[provider]]` and `[[grant]]`.
+
+use super::{ISSUER, World, grant, provider};
+
+#[tokio::test]
+async fn mistakes_are_named_without_secrets() {
+    let good = grant("groups", "sre", "select", "1:0");
+    let with = |more: &str| {
+        format!(
+            "public_url = \"https://traces.invalid\"\n{}{good}",
+            provider(ISSUER, more)
+        )
+    };
+    let changed = |from: &str, to: &str| with("").replace(from, to);
+    let keys = "jwks_file = 'KEYS'";
+    for (file, expected) in [
+        (provider(ISSUER, ""), "no [[grant]] names it"),
+        (
+            changed("provider = \"p\"", "provider = \"q\""),
+            "grant 1: no [[provider]] has the name \"q\"",
+        ),
+        (changed("\"p\"", "\"a:b\""), "letters, digits"),
+        (changed("audiences = [\"vt\"]", ""), "whom tokens are for"),
+        (changed("\"sre\"", "\"*\""), "compared as it is"),
+        (changed("\"sre\"", "true"), "a text in quotes"),
+        (changed("\"sre\"", "[]"), "must not be empty"),
+        (changed("tenants = [\"1:0\"]", ""), "grant 1: tenants must be given"),
+        (
+            changed("https://traces.invalid", "traces.invalid"),
+            "public_url must be",
+        ),
+        (changed("KEYS", "KEYS.gone"), "cannot read jwks_file"),
+        (
+            changed(keys, "jwks_url = \"http://login.invalid/keys\""),
+            "must begin with https://",
+        ),
+        (
+            changed(keys, "").replace(ISSUER, "http://login.invalid"),
+            "must begin with https://",
+        ),
+        (
+            changed(ISSUER, "https://login.invalid/.well-known/openid-configuration"),
+            "without /.well-known/",
+        ),
+        (changed(keys, "alb_keys_url = \"https://keys.invalid\""), "go together"),
+        (
+            with("jwks_url = \"https://login.invalid/keys\""),
+            "only one of jwks_url",
+        ),
+        (with("jwks_token_file = 'KEYS'"), "needs jwks_url"),
+        (with("ca_file = 'KEYS'"), "has no certificates"),
+        (with("header = \"Authorization\""), "always read"),
+        (with("client_secret = \"s3cret\""), "needs client_id"),
+        (
+            with("client_id = \"vt\"\nclient_secret = \"s3cret\"\nclient_secret_file = \"a\""),
+            "only one of client_secret",
+        ),
+        (with("client_id = \"vt\"\nsession = \"1y\""), "between 1s and 31d"),
+        (provider(ISSUER, "client_id = \"vt\"") + &good, "needs public_url"),
+        (with("secret = \"s3cret\""), "line 7: unknown field"),
+        (with(&provider(ISSUER, "")), "twice"),
+        (
+            with(&provider(ISSUER, "").replace("\"p\"", "\"q\"")),
+            "make one provider of them",
+        ),
+    ] {
+        let error = World::of(&file).err().unwrap_or_else(|| panic!("taken: {file}"));
+        assert!(error.contains(expected) && !error.contains("s3cret"), "{file}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn only_programs_with_the_page_need_the_secret_of_a_client() {
+    let client = provider(ISSUER, "client_id = \"vt\"\nclient_secret_file = 'KEYS.gone'");
+    let file = format!(
+        "public_url = \"https://traces.invalid\"\n{client}{}",
+        grant("sub", "u1", "select", "1:0")
+    );
+    let error = World::of(&file).unwrap().access.check_sign_ins(false).unwrap_err();
+    assert!(error.contains("cannot read client_secret_file"), "{error}");
+}

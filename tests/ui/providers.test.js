@@ -1,0 +1,319 @@
+// Signing in at a provider of OpenID Connect: two servers behind one address, of which one begins each sign-in and the other ends it.
+
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { accessible, open } from './support/browser.js';
+import { Provider, encoded, newKey, signed } from './support/provider.js';
+import { start } from './support/server.js';
+
+/** @typedef {import('playwright-core').Page} Page */
+/** @typedef {import('./support/provider.js').Claims} Claims */
+
+const TRACE = '0af7651916cd43dd8448eb211c80319c';
+/** The password of `local`, and its hash. */
+const [PASSWORD, HASH] = ['open sesame', '$2b$04$EGdrhbKUv8Oc9vGiXX0HQOo7/Y02M3gu7bREmrhnVk7cCKshM98su'];
+
+/** @type {Awaited<ReturnType<typeof open>>} */
+let browser;
+/** @type {import('./support/server.js').Server[]} */
+let servers = [];
+/** @type {Provider} */
+let company;
+/** @type {Provider} */
+let partner;
+let [folder, url] = ['', ''];
+/** How many lines of each server's audit log have been looked at */
+const looked = [0, 0];
+
+/** Takes its prefix off, as an ingress does. */
+const balancer = createServer((asked, answer) => {
+  const path = (asked.url ?? '').replace(/^\/traces/, '');
+  const server = servers[path.includes('/done?') ? 1 : 0];
+  const passed = request(`${server?.url}${path}`, { method: asked.method, headers: asked.headers }, (response) =>
+    response.pipe(answer.writeHead(response.statusCode ?? 502, response.headers)),
+  );
+  asked.pipe(passed.on('error', () => answer.destroy()));
+});
+
+/** @param {string} tenant That of the group `shop` */
+const users = (tenant) => `
+public_url = "${url}/"
+session_key = "${'k'.repeat(32)}"
+
+[[provider]]
+name = "company"
+label = "Company"
+issuer = "${company.issuer}"
+client_id = "vt"
+client_secret_file = "${join(folder, 'secret')}"
+
+[[provider]]
+name = "partner"
+issuer = "${partner.issuer}"
+client_id = "traces"
+client_secret = "${partner.client.secret}"
+end_session = true
+
+[[grant]]
+provider = "company"
+claim = "groups"
+value = "shop"
+rights = ["select", "insert"]
+tenants = ["${tenant}"]
+
+[[grant]]
+provider = "partner"
+claim = "groups"
+value = ["bank", "shop"]
+rights = ["select"]
+tenants = ["2:0"]
+
+[[user]]
+name = "local"
+password_hash = "${HASH}"
+rights = ["select"]
+tenants = ["0:0"]
+`;
+
+before(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'ui-providers-'));
+  await once(balancer.listen(0, '127.0.0.1'), 'listening');
+  url = `http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (balancer.address()).port}/traces`;
+  const redirect = (/** @type {string} */ name) => `${url}/select/ui/session/${name}/done`;
+  company = await new Provider({ id: 'vt', secret: 'a:b+c%d', redirect: redirect('company') }).start();
+  partner = await new Provider({ id: 'traces', secret: 'other', redirect: redirect('partner'), secretInForm: true }).start();
+  company.people = { ann: { groups: ['all', 'shop'] }, bob: { groups: ['<b>bank'] }, many: { hasgroups: true } };
+  // Of a list as long as this, nobody knows whether it is whole.
+  partner.people = { ann: { groups: ['shop', ...Array(99).keys()].map(String) } };
+  await writeFile(join(folder, 'secret'), `${company.client.secret}\n`);
+  await writeFile(join(folder, 'users.toml'), users('1:0'));
+  const flags = (/** @type {number} */ node) => [
+    `--auth.config=${join(folder, 'users.toml')}`,
+    `--audit.log=${join(folder, `audit-${node}`)}`,
+  ];
+  [browser, ...servers] = await Promise.all([open(), start(flags(0)), start(flags(1))]);
+});
+after(async () => {
+  balancer.close().closeAllConnections();
+  for (const provider of [company, partner]) provider.stop();
+  await Promise.all(servers.map((server) => server.stop()));
+  await rm(folder, { recursive: true });
+  await browser.close();
+});
+
+/** New lines of both audit logs in short, but for those of pages that ask before anybody has signed in. None may have a secret. */
+async function audited() {
+  const news = [];
+  for (const node of [0, 1]) {
+    const log = await readFile(join(folder, `audit-${node}`), 'utf8');
+    for (const secret of [...company.secrets, ...partner.secrets, company.client.secret, PASSWORD, 'eyJ'])
+      assert.ok(!log.includes(secret), secret);
+    const lines = log.split('\n').slice(looked[node], -1);
+    looked[node] = (looked[node] ?? 0) + lines.length;
+    news.push(...lines.map((line) => JSON.parse(line)).filter(({ event }) => event.reason !== 'credentials are needed'));
+  }
+  return news.map(({ event, user }) => [event.action, event.outcome, user?.name, event.reason].filter(Boolean).join(' | '));
+}
+
+/** Types a name at the provider, and waits until the browser is back. @param {Page} page @param {string} name */
+async function answerProvider(page, name) {
+  await page.getByLabel('Who').fill(name);
+  await page.keyboard.press('Enter');
+  await page.waitForURL((at) => at.href.startsWith(url));
+}
+
+/** The menu has "Sign out" only if the page knew its user when it was opened. @param {Page} page */
+async function openMenu(page) {
+  for (const latest = Date.now() + 60_000; ; await page.keyboard.press('Escape')) {
+    await page.getByRole('button', { name: 'Menu' }).click();
+    await page.getByText('List of keys').waitFor();
+    if (await page.getByText('Sign out').count()) return;
+    assert.ok(Date.now() < latest, 'the page does not know its user');
+  }
+}
+
+/** @param {Page} page */
+async function signOut(page) {
+  await openMenu(page);
+  await page.getByText('Sign out').click();
+  await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
+}
+
+/** The user and the tenant of a page, or the status of the refusal. @param {Page} page */
+function who(page) {
+  return page.evaluate(async (url) => {
+    const answer = await fetch(`${url}/select/ui/about`, { headers: { 'X-Sign-In': 'page' } });
+    return answer.ok ? answer.json().then(({ user, tenant }) => `${user} in ${tenant}`) : answer.status;
+  }, url);
+}
+
+/** @param {string} token */
+const ask = async (token) => (await fetch(`${url}/select/ui/about`, { headers: { authorization: `Bearer ${token}` } })).status;
+const keyFetches = () => company.asked.filter((path) => path === '/keys').length;
+
+test('people sign in at their provider, come back to where they were, and sign out', async () => {
+  assert.equal(company.asked.length, 0, 'a provider is asked before anybody needs it');
+  const start = BigInt(Date.now()) * 1_000_000n;
+  const span = {
+    traceId: TRACE,
+    spanId: 'b7ad6b7169203331',
+    name: 'pay the bill',
+    startTimeUnixNano: `${start}`,
+    endTimeUnixNano: `${start + 9n}`,
+  };
+  const sent = await fetch(`${url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', authorization: `Bearer ${signed(company.key, company.claims('ann'))}` },
+    body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }),
+  });
+  assert.equal(sent.status, 200);
+
+  const page = await browser.page(`${url}/select/vmui/trace/${TRACE}?range=3h`, { mayFail: true });
+  await page.getByLabel('Password').waitFor();
+  await browser.picture(page, 'sign-in-providers');
+  await accessible(page);
+  await page.getByRole('link', { name: 'Sign in with Company' }).click();
+  await answerProvider(page, 'ann');
+  await page.getByText('pay the bill').first().waitFor();
+  assert.match(page.url(), new RegExp(`^${url}/select/vmui/trace/${TRACE}\\?.*range=3h`));
+  assert.equal(await who(page), 'company:ann in 1:0');
+  const cookies = (await page.context().cookies()).map(({ name, httpOnly, sameSite }) => [name, httpOnly, sameSite]);
+  assert.deepEqual(cookies, [['vt_session', true, 'Strict']]);
+  assert.deepEqual(await audited(), ['sign-in | success | company:ann']);
+
+  await signOut(page);
+  assert.deepEqual(await audited(), ['sign-out | success | company:ann']);
+  assert.ok(!company.asked.includes('/end'));
+});
+
+test('the same name and group at another provider is somebody else, who signs out there too', async () => {
+  const page = await browser.page(`${url}/ui/`, { mayFail: true });
+  await page.getByRole('link', { name: 'Sign in with partner' }).click();
+  await answerProvider(page, 'ann');
+  assert.equal(await who(page), 'partner:ann in 2:0');
+  await openMenu(page);
+  await page.getByText('did not send all your groups').waitFor();
+  await page.keyboard.press('Escape');
+  await signOut(page);
+  assert.ok(partner.asked.includes('/end'));
+  assert.deepEqual(await audited(), ['sign-out | success | partner:ann', 'sign-in | success | partner:ann']);
+});
+
+test('each wrong answer is refused, says why, and leaves one line', async () => {
+  const page = await browser.page(`${url}/robots.txt`, { mayFail: true });
+  const begin = (query = '') => page.goto(`${url}/select/ui/session/company${query}`);
+  const isRefused = async (/** @type {string} */ reason, user = '') => {
+    await page.getByText(reason).waitFor();
+    assert.ok(!(await page.context().cookies()).some(({ name }) => name === 'vt_session'), reason);
+    const lines = await audited();
+    assert.ok(lines.length === 1 && lines[0]?.startsWith(`sign-in | failure | ${user && `${user} | `}${reason}`), `${reason}: ${lines}`);
+  };
+  const { idToken, changeAnswer } = company;
+  const changed = (/** @type {Claims} */ changes) => (/** @type {Claims} */ claims) => idToken({ ...claims, ...changes });
+  const withPublicKey = (/** @type {Claims} */ claims) => {
+    const content = `${encoded({ alg: 'HS256', kid: company.key.kid })}.${encoded(claims)}`;
+    const key = company.key.publicKey.export({ type: 'spki', format: 'pem' });
+    return `${content}.${createHmac('sha256', key).update(content).digest('base64url')}`;
+  };
+  /** @type {[string, Partial<Pick<Provider, 'idToken' | 'changeAnswer'>>][]} */
+  const cases = [
+    ['the token is for another audience', { idToken: changed({ aud: 'grafana' }) }],
+    ['the token was given to another client', { idToken: changed({ aud: ['vt', 'grafana'], azp: 'grafana' }) }],
+    ['the token is of another issuer', { idToken: changed({ iss: partner.issuer }) }],
+    ["the token's nonce is not that of this sign-in", { idToken: changed({ nonce: 'other' }) }],
+    ["the token's nonce is not that of this sign-in", { idToken: changed({ nonce: undefined }) }],
+    ['the token has expired', { idToken: (claims) => idToken({ ...claims, exp: Math.floor(Date.now() / 1000) - 60 }) }],
+    ["the token's algorithm is not accepted", { idToken: (claims) => `${encoded({ alg: 'none' })}.${encoded(claims)}.` }],
+    ["the token's algorithm is not accepted", { idToken: withPublicKey }],
+    ["the token's signature is wrong", { idToken: (claims) => signed({ ...partner.key, kid: company.key.kid }, claims) }],
+    ['no key of the provider has signed the token', { idToken: (claims) => signed(partner.key, claims) }],
+    ['this browser began no sign-in with this state', { changeAnswer: (back) => back.set('state', 'of another browser') }],
+    ['the state is wrong', { changeAnswer: (back) => back.set('state', `${back.get('state')}x`) }],
+    ['the answer is of another issuer', { changeAnswer: (back) => back.set('iss', partner.issuer) }],
+    ['the provider did not sign the user in', { changeAnswer: (back) => back.set('error', 'access_denied') }],
+  ];
+  for (const [reason, wrong] of cases) {
+    Object.assign(company, wrong);
+    await begin();
+    await answerProvider(page, 'ann');
+    Object.assign(company, { idToken, changeAnswer });
+    await isRefused(reason);
+  }
+
+  // PKCE: the code of the last sign-in is unused, and is of no use in another one.
+  const stolen = company.secrets.at(-1) ?? '';
+  company.changeAnswer = (back) => back.set('code', stolen);
+  await begin();
+  await answerProvider(page, 'ann');
+  company.changeAnswer = changeAnswer;
+  await isRefused('the provider did not take the code');
+
+  await begin('?to=//elsewhere.invalid/');
+  await isRefused('the address to return to is no path of this server');
+  await begin();
+  await answerProvider(page, 'many');
+  await isRefused('no grant fits company:many: the provider did not send all groups', 'company:many');
+  await begin();
+  await answerProvider(page, 'bob');
+  await isRefused('no grant fits company:bob: groups has "<b>bank"', 'company:bob');
+  await browser.picture(page, 'not-signed-in');
+  await page.getByRole('link', { name: 'Try again' }).click();
+  await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
+});
+
+test('a new key is fetched once, and unknown ones do not have the provider asked again and again', async () => {
+  const [old, before] = [company.key, keyFetches()];
+  company.key = newKey('ES256');
+  const began = Date.now();
+  assert.equal(await ask(signed(company.key, company.claims('ann'))), 200);
+  assert.equal(keyFetches(), before + 1);
+  for (let times = 0; times < 10; times += 1) assert.equal(await ask(signed({ ...old, kid: `${times}` }, company.claims('ann'))), 401);
+  assert.ok(keyFetches() <= before + 1 + Math.floor((Date.now() - began) / 60_000));
+  assert.deepEqual(await audited(), Array(10).fill('refused | failure | no key of the provider has signed the token'));
+
+  // Sign-ins do not wait for that minute.
+  const page = await browser.page(`${url}/robots.txt`, { mayFail: true });
+  for (const algorithm of /** @type {const} */ (['PS256', 'ES384', 'EdDSA'])) {
+    company.key = newKey(algorithm);
+    await page.goto(`${url}/select/ui/session/company?to=/robots.txt`);
+    await answerProvider(page, 'ann');
+    assert.deepEqual(await audited(), ['sign-in | success | company:ann'], algorithm);
+  }
+});
+
+test('with the provider away, sessions, tokens and passwords go on, also after a change of the file', async () => {
+  const token = () => signed(partner.key, { ...partner.claims('ann'), jti: Math.random() });
+  assert.equal(await ask(token()), 200);
+  const page = await browser.page(`${url}/select/ui/session/company?to=/robots.txt`, { mayFail: true });
+  await answerProvider(page, 'ann');
+  const waiting = await browser.page(`${url}/select/ui/session/company`, { mayFail: true });
+  await audited();
+  // Between the way back and the call for the token.
+  company.changeAnswer = () => (company.isAway = partner.isAway = true);
+  await answerProvider(waiting, 'ann');
+  await waiting.getByText('the provider cannot be asked now').waitFor();
+  assert.equal((await audited()).length, 1);
+
+  assert.equal(await who(page), 'company:ann in 1:0');
+  await writeFile(join(folder, 'users.toml'), users('3:0'));
+  const latest = Date.now() + 60_000;
+  while ((await who(page)) !== 'company:ann in 3:0') {
+    assert.ok(Date.now() < latest, 'a changed grant does not count for a session');
+    await page.waitForTimeout(100);
+  }
+  assert.equal(await ask(token()), 200);
+
+  await waiting.getByRole('link', { name: 'Try again' }).click();
+  await waiting.getByLabel('Name').fill('local');
+  await waiting.getByLabel('Password').fill(PASSWORD);
+  await waiting.keyboard.press('Enter');
+  await waiting.getByRole('dialog').waitFor({ state: 'detached' });
+  assert.equal(await who(waiting), 'local in 0:0');
+  assert.deepEqual(await audited(), ['sign-in | success | local']);
+});
