@@ -153,6 +153,18 @@ fn check(server: &Client, answers: &Path) {
     }
 }
 
+/// Their blocks were written before there was usage. All of them count, however they are divided.
+fn check_usage(server: &Client) {
+    let total = |by: &str| ask(server, 1, &format!("/select/usage?by={by}"))[0]["total"].clone();
+    let (tenant, spans) = (total("tenant"), ask(server, 1, "/select/logsql/query?query=*").len());
+    let bytes = tenant["bytes"].as_u64().expect("bytes");
+    assert!(bytes > 0 && tenant["spans"] == spans, "{tenant}");
+    for by in ["service", "key", "text"] {
+        let found = total(by)["bytes"].as_u64().expect("bytes");
+        assert!(found.abs_diff(bytes) * 50 <= bytes, "by {by}: {found}, not {bytes}");
+    }
+}
+
 fn layout(data: &Path) -> Layout {
     Layout {
         storage: NODES,
@@ -206,6 +218,7 @@ fn a_single_node_opens_them() {
         let data = unpack(&release.join("single.tar.zst"));
         let server = Options::default().data_dir(data.path()).flag(FOR_EVER).start();
         check(&server, &release.join("single.json.zst"));
+        check_usage(&server);
         let (status, body) = server.post("/internal/force_merge", "text/plain", b"");
         assert_eq!(status, 200, "{body}");
         check(&server, &release.join("single.json.zst"));

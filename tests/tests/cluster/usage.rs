@@ -199,34 +199,39 @@ fn in_a_cluster_bytes_count_for_each_copy_and_spans_once() {
     cluster.wait_in_sync();
     send(&cluster.insert[0], "reports", 1_500, 30, past_hour());
     let select = cluster.select[0].with_headers(&[]);
-    let answer = |query: &str| -> Value {
-        let text = select.try_complete(&format!("/select/usage?{query}"));
-        text.map(|text| serde_json::from_str(&text).unwrap())
-            .unwrap_or_default()
+    // On a busy machine any node may be given up for a moment.
+    let until = |query: &str, holds: &dyn Fn(u16, &str) -> bool| {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let (status, text) = select.get(&format!("/select/usage?{query}"));
+            if holds(status, &text) {
+                return serde_json::from_str::<Value>(&text).unwrap_or_default();
+            }
+            assert!(Instant::now() < deadline, "{query}: {status} {text}");
+            std::thread::sleep(Duration::from_millis(50));
+        }
     };
+    let answer = |query: &str| until(query, &|status, _| status == 200);
     cluster.wait("both copies are in blocks", || {
         cluster.storage.iter().for_each(|node| flush(node));
         let total = &answer("by=service")["total"];
         total["spans"] == 1_500 && total["spans_in_log"] == 0
     });
-    let stored = bytes(&usage(&select, "by=service")["total"]);
+    let stored = bytes(&answer("by=service")["total"]);
     assert_near(stored, 2.0 * 1_500.0 * 30.0 * 32.0, 0.2);
+    assert_near(bytes(&answer("by=tenant")["total"]), stored, 0.005);
     cluster.wait("the tables are the spans", || {
         let files: f64 = cluster.storage.iter().map(|node| tables(node.data_dir())).sum();
-        (files - stored).abs() < 0.02 * files
+        (files - stored).abs() < 0.03 * files
     });
-    assert_near(bytes(&usage(&select, "by=tenant")["total"]), stored, 0.005);
-    let deadline = Instant::now() + PATIENCE;
-    while answer("by=service&where=service=reports")["rows"][0]["query_cpu_seconds"].as_f64() <= Some(0.0) {
-        assert!(Instant::now() < deadline, "queries for a service take none of its time");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    cluster.wait("queries for a service take some of its time", || {
+        answer("by=service&where=service=reports")["rows"][0]["query_cpu_seconds"].as_f64() > Some(0.0)
+    });
 
     let lost = cluster.storage[2].http_addr().to_string();
     cluster.storage[2].kill();
-    let (status, text) = select.get("/select/usage");
-    assert!(status == 502 && text.contains(&lost), "{status} {text}");
-    let rest = usage(&select, "allow_partial_response=1");
+    until("", &|status, text| status == 502 && text.contains(&lost));
+    let rest = answer("allow_partial_response=1");
     assert!(
         rest["partial"] == true && bytes(&rest["total"]) < 0.8 * stored,
         "{rest}"

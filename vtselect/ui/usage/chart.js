@@ -7,7 +7,7 @@ import { HOUR } from './question.js';
 import { idOf, nameOf, size } from './words.js';
 
 /** There is room for so many bars at least: a single one does not fill the chart. */
-const LEAST_BARS = 12;
+const LEAST_BARS = 7;
 
 /** @param {import('./types.js').Course} course @param {Map<string, string>} colours Classes by the ids of rows */
 export function chart({ start, step, total, rows }, colours) {
@@ -17,7 +17,7 @@ export function chart({ start, step, total, rows }, colours) {
   const coloured = rows.filter(({ row }) => colours.has(idOf(row)));
   const drawn = total.flatMap((all, at) => {
     const begin = (start + at * step) * 1000;
-    const when = step === HOUR ? `${day(fromMs(begin))} ${minute(fromMs(begin))}` : `${new Date(begin).toISOString().slice(0, 10)} UTC`;
+    const when = step === HOUR ? `${day(fromMs(begin))} ${minute(fromMs(begin))}` : `${utcDay(begin / 1000)} UTC`;
     const parts = coloured.map(({ row, bytes }) => ({ name: nameOf(row), kind: colours.get(idOf(row)), bytes: bytes[at] ?? 0 }));
     parts.push({ name: 'others', kind: undefined, bytes: all - parts.reduce((sum, part) => sum + part.bytes, 0) });
     let below = 0;
@@ -29,7 +29,6 @@ export function chart({ start, step, total, rows }, colours) {
         return svg('rect', { class: kind, ...place }, svg('title', {}, `${when}, ${name}: ${size(bytes)} of ${size(all)}`));
       });
   });
-  const time = { from: fromMs((start - empty * step) * 1000), to: fromMs((start + total.length * step) * 1000) };
   const title = `Stored bytes by the ${step === HOUR ? 'hour' : 'day (UTC)'} in which their spans started`;
   const label = `${title}: at most ${size(Math.max(...total))}`;
   return make(
@@ -42,9 +41,18 @@ export function chart({ start, step, total, rows }, colours) {
       svg('svg', { viewBox: `0 0 ${bars} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label }, drawn),
       make('span', { class: 'greatest' }, size(most).replace(/\.0+ /, ' ')),
       make('span', { class: 'least' }, '0'),
-      timeTicks(time, window.innerWidth < 760 ? 4 : 8).map(({ at, text }) =>
-        make('span', { class: 'time', style: { left: `${at * 100}%` } }, text),
-      ),
+      ticks(start - empty * step, step, bars).map(({ at, text }) => make('span', { class: 'time', style: { left: `${at * 100}%` } }, text)),
     ),
   );
 }
+
+/** Hours as the chosen clock has them. Days are those of UTC, each below its bar. @param {number} start @param {number} step @param {number} bars */
+function ticks(start, step, bars) {
+  const most = window.innerWidth < 760 ? 4 : 10;
+  if (step === HOUR) return timeTicks({ from: fromMs(start * 1000), to: fromMs((start + bars * step) * 1000) }, Math.min(most, bars));
+  const days = Array.from({ length: bars }, (_, at) => ({ at: (at + 0.5) / bars, text: utcDay(start + at * step).slice(5) }));
+  return days.filter((_, at) => at % Math.ceil(bars / most) === 0);
+}
+
+/** @param {number} seconds */
+const utcDay = (seconds) => new Date(seconds * 1000).toISOString().slice(0, 10);

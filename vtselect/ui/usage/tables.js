@@ -83,6 +83,7 @@ function sized({ bytes, monthly_cost }, all, largest) {
 
 /** @param {Row} row @param {Question} asked @param {Map<string, string>} colours */
 function named(row, asked, colours) {
+  if (!row.value && row.spans === 0) return make('span', { class: 'second' }, 'Queries that name none of these');
   const hint = row.name ? row.value : row.level && row.level !== 'span' && `of ${row.level}s`;
   const href = further(row, asked);
   return make(

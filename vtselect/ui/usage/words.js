@@ -26,7 +26,7 @@ export const DISK_PARTS = /** @type {Record<string, [string, string]>} */ ({
   index: ['Index', 'finds traces by their ids; it counts for the tenants above'],
   bin: ['Bin', 'days that are out of sight and not deleted yet'],
   log: ['Log', 'the newest spans, until they are written as blocks'],
-  replaced: ['Replaced', 'merged blocks until their files are rewritten, and the framing of files'],
+  replaced: ['Replaced', 'merged blocks until their files are rewritten'],
   hints: ['Hints', 'writes kept for storage nodes that are away'],
   snapshots: ['Snapshots', 'files that only snapshots still have'],
   reserve: ['Reserve', 'space kept for a full disk'],

@@ -96,7 +96,7 @@ impl FromStr for Rules {
         for rule in &rules.rules {
             let query = read(&rule.query(lookback)).map_err(|error| format!("{}: {error}", rule.name))?;
             let program = lower(&query, steps).map_err(|error| format!("{}: {error}", rule.name))?;
-            let is_of_spans = matches!(program.selections.as_slice(), [only] if only.metric.of != Family::Resources);
+            let is_of_spans = matches!(program.selections.as_slice(), [only] if only.metric.of != Family::Resources && !only.metric.is_of_usage());
             if rule.exemplars && !is_of_spans {
                 return Err(format!(
                     "{}: exemplars need a query with one selector, of spans or calls",

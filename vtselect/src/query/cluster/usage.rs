@@ -42,20 +42,11 @@ async fn of_member(asker: &Asker, state: &ClusterState, member: &Member, plan: &
         last_resort: true,
         delivered: Delivered::default(),
     };
-    let (sender, mut receiver) = mpsc::channel(WAITING);
-    let out = Out {
-        sender,
-        ..asker.out.clone()
-    };
-    let mut answer = Answer::empty_for(plan);
-    let take = async {
-        while let Some(piece) = receiver.recv().await {
-            answer.merge(piece.answer?);
-        }
-        Ok::<(), QueryError>(())
-    };
-    let (outcome, taken) = tokio::join!(attempt.run(plan, out, &asker.health), take);
-    taken?;
+    let (mut outcome, mut answer) = ask(asker, &attempt, plan).await?;
+    // A node that was slow for a moment gets a second chance, as there is no other.
+    if matches!(outcome, Outcome::Lost(_)) && asker.health.answers(member.id).await {
+        (outcome, answer) = ask(asker, &attempt, plan).await?;
+    }
     let context = &asker.out.context;
     match outcome {
         Outcome::Complete | Outcome::NotInSync => {}
@@ -67,4 +58,22 @@ async fn of_member(asker: &Asker, state: &ClusterState, member: &Member, plan: &
         }
     }
     Ok(answer)
+}
+
+/// What became of an attempt, and the answer, which is empty unless it was complete.
+async fn ask(asker: &Asker, attempt: &Attempt, plan: &Plan) -> Result<(Outcome, Answer), QueryError> {
+    let (sender, mut receiver) = mpsc::channel(WAITING);
+    let out = Out {
+        sender,
+        ..asker.out.clone()
+    };
+    let take = async {
+        let mut answer = Answer::empty_for(plan);
+        while let Some(piece) = receiver.recv().await {
+            answer.merge(piece.answer?);
+        }
+        Ok::<_, QueryError>(answer)
+    };
+    let (outcome, answer) = tokio::join!(attempt.run(plan, out, &asker.health), take);
+    Ok((outcome, answer?))
 }
