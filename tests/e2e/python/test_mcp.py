@@ -46,9 +46,9 @@ def converse(server, talk, user="shop", mode="auto", path="/select/mcp"):
     """What `talk` makes of a client."""
 
     async def run():
-        async with create_mcp_http_client(headers=bearer(user)) as http:
-            async with Client(streamable_http_client(server.url + path, http_client=http), mode=mode) as client:
-                return await talk(client)
+        http = create_mcp_http_client(headers=bearer(user))
+        async with http, Client(streamable_http_client(server.url + path, http_client=http), mode=mode) as client:
+            return await talk(client)
 
     return asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
 

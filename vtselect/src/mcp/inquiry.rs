@@ -5,7 +5,8 @@ use super::report::{Outcome, Refusal};
 use super::tool::Tool;
 use crate::findings::Reader;
 use crate::findings::trace::TraceReader;
-use crate::query::{QueryRequest, QueryRunner, QuerySession};
+use crate::http::Params;
+use crate::query::{PlainText, QueryRequest, QueryRunner, QuerySession};
 use crate::tempo::metrics::{Intervals, Numbers, numbers};
 use crate::tempo::traceql::ast::Query;
 use common::contract::QueryError;
@@ -23,6 +24,8 @@ const PARTIAL: &str = "PARTIAL ANSWER: some storage nodes could not be reached, 
 pub(super) struct Asker {
     pub(super) by: Caller,
     pub(super) tenant: TenantId,
+    /// Those of the URL, which may allow partial answers
+    pub(super) params: Params,
 }
 
 /// Its calls block: they belong on the threads that queries share.
@@ -37,12 +40,8 @@ pub(super) struct Inquiry {
 
 pub(super) async fn run(runner: &QueryRunner, asker: Asker, tool: &'static Tool, given: Map<String, Value>) -> Outcome {
     let arguments = Arguments::new(tool, given)?;
-    let request = QueryRequest {
-        by: asker.by,
-        text: format!("mcp {} {}", tool.name, arguments.with(json!({}))),
-        kind: tool.answers,
-        partial: None,
-    };
+    let text = format!("mcp {} {}", tool.name, arguments.with(json!({})));
+    let request = QueryRequest::new::<PlainText>(&asker.by, &text, tool.answers, &asker.params)?;
     let session = Arc::new(runner.begin(asker.tenant, None, request).await?);
     // The thread keeps the session when the client has gone.
     let _client = session.cancel_with_client();

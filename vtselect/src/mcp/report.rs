@@ -108,7 +108,7 @@ impl From<Failure<PlainText>> for Refusal {
             429 | 502 => " Try again in a few seconds.",
             _ => "",
         };
-        Self::new(format!("Failed: {failure}.{advice}"))
+        Self::new(format!("Failed: {}.{advice}", failure.message.trim_end_matches('.')))
     }
 }
 

@@ -5,7 +5,7 @@ use super::message::{LEGACY, Message, ProtocolError, server_info, versions};
 use super::tool::Tool;
 use super::tools::{INSTRUCTIONS, TOOLS};
 use super::words::{NAME_BYTES, nearest, quoted};
-use crate::http::read_body;
+use crate::http::{Params, read_body};
 use crate::query::{Failure, PlainText, QueryRunner};
 use axum::extract::{Request, State};
 use axum::http::header::ORIGIN;
@@ -130,6 +130,7 @@ async fn call(runner: &QueryRunner, request: &Parts, message: &Message) -> Resul
     };
     let asker = Asker {
         by: Caller::of(&request.extensions),
+        params: Params::parse(request.uri.query()),
         tenant: tenant_of(&request.headers).map_err(|error| message.invalid(error.to_string()))?,
     };
     let (report, is_error) = match inquiry::run(runner, asker, tool, arguments).await {

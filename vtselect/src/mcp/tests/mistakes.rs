@@ -170,6 +170,16 @@ async fn nothing_is_an_answer_with_a_reason() {
             json!({"select": "failed", "operation": "SELECT items"}),
             "None of the 120 spans failed",
         ),
+        (
+            "measure",
+            json!({"traceql": "{ } | sum_over_time(genai:cost)"}),
+            "gives no number",
+        ),
+        (
+            "measure",
+            json!({"traceql": "{ kind = client && status = error } | rate()"}),
+            "gives 0 ",
+        ),
         ("measure", json!({"service": "billing"}), r#"values: "cart", "front""#),
     ] {
         assert_has(&shop.text(tool, arguments).await, &[expected]);

@@ -256,6 +256,20 @@ async fn a_partial_answer_says_so_in_its_first_line() {
     }
 }
 
+#[tokio::test]
+async fn the_url_may_decide_on_partial_answers() {
+    let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "measure"}});
+    let client = Client::new(Vec::new());
+    let (_, answer) = client
+        .send(
+            "POST /select/mcp?allow_partial_response=maybe",
+            &[],
+            message.to_string(),
+        )
+        .await;
+    assert_has(&answer.to_string(), &["allow_partial_response must be 1 or 0"]);
+}
+
 /// Answers nothing, and hands over the limits of each plan.
 struct Silent(tokio::sync::mpsc::Sender<QueryContext>);
 

@@ -175,7 +175,13 @@ fn of_query(inquiry: &Inquiry, selection: &Selection, intervals: Intervals, text
     let (conditions, mut table) = (Condition::all_in("traceql", &query), Table::default());
     table.add(inquiry.numbers(query, intervals, SERIES)?, 0);
     if table.is_empty() {
-        return nothing::explain(inquiry, selection, conditions, "The query gives 0 or no number");
+        // A cost that nobody knows is not 0.
+        let mut numbers = table.rows.values().flat_map(|row| &row.columns[0]);
+        let result = match numbers.any(|number| !number.is_nan()) {
+            true => "The query gives 0",
+            false => "The query gives no number, as no span has what it measures,",
+        };
+        return nothing::explain(inquiry, selection, conditions, result);
     }
     Ok(table.report(Measured::Query, intervals, inquiry))
 }
