@@ -54,3 +54,11 @@ pub enum QueryError {
     #[error("storage: {0}")]
     Storage(String),
 }
+
+impl QueryError {
+    /// For an answer of another form than its plan's.
+    #[must_use]
+    pub fn unexpected() -> Self {
+        Self::Storage("it answered something else than was asked".to_owned())
+    }
+}

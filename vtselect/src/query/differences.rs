@@ -112,9 +112,7 @@ pub async fn differences(
 ) -> Result<Differences, QueryError> {
     let whole = runner.run(compared.plan(), asked).await?;
     let Answer::Groups { groups, .. } = whole.answer else {
-        return Err(QueryError::Storage(
-            "storage answered something else than was asked".into(),
-        ));
+        return Err(QueryError::unexpected());
     };
     Ok(Differences {
         partial: whole.partial,

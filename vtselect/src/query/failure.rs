@@ -72,7 +72,7 @@ impl<F: FailureForm> Failure<F> {
 
     /// For answers of another form than the plan's.
     pub(crate) fn unexpected() -> Self {
-        Self::internal("storage answered something else than was asked")
+        QueryError::unexpected().into()
     }
 
     /// The same for clients that read another form.

@@ -107,9 +107,7 @@ impl Chart {
     /// The answer to a plan in Jaeger's JSON.
     async fn written(self, session: &QuerySession, plan: Plan) -> Result<Vec<u8>, QueryError> {
         let Answer::Groups { groups, .. } = session.whole(plan).await? else {
-            return Err(QueryError::Storage(
-                "storage answered something else than was asked".into(),
-            ));
+            return Err(QueryError::unexpected());
         };
         session
             .work(move |query| self.family(&self.series(&groups, query)?))

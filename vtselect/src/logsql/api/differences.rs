@@ -2,6 +2,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use common::contract::QueryError;
 use common::query::{Answer, Column, Filter, Plan, Predicate, Shape, SpanField, field_text};
 use common::time::TimeRange;
 use serde::Serialize;
@@ -94,11 +95,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         let (answer, _account) = engine.whole(plan)?;
         let found = match &answer {
             Answer::Groups { groups, .. } => compared.read(groups),
-            _ => {
-                return Err(ExecError::Invalid(
-                    "storage answered something else than was asked".to_owned(),
-                ));
-            }
+            _ => return Err(QueryError::unexpected().into()),
         };
         let least = match few {
             true => (found.spans.selection / ONE_IN).clamp(1, LEAST_SELECTED),

@@ -134,9 +134,7 @@ impl<'a> Questions<'a> {
 
     async fn ask(&mut self, plan: Plan) -> Result<Groups, QueryError> {
         let Answer::Groups { groups, stats } = self.asking.ask(plan).await? else {
-            return Err(QueryError::Storage(
-                "storage answered something else than was asked".into(),
-            ));
+            return Err(QueryError::unexpected());
         };
         self.stats.add(&stats);
         Ok(groups)
