@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 /// Pace of the consensus. A voter that hears nothing for `election_max` and then a random time between the two bounds
 /// stands for election; so with these there is a new leader 1.1 s to 1.4 s after the old one has died. The leader's signs of
@@ -102,6 +103,8 @@ pub(crate) struct Consensus {
     confirmed: Arc<Confirmed>,
     log: LogStore,
     machine: StateMachine,
+    /// They end with the last clone, and would keep the consensus running otherwise
+    _tasks: Arc<JoinSet<()>>,
 }
 
 impl Consensus {
@@ -129,7 +132,8 @@ impl Consensus {
         let of_library = library_config(&config).validate().map_err(io::Error::other)?;
         let raft = Raft::new(id, Arc::new(of_library), network, log.clone(), machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
-        tokio::spawn(stagger_elections(raft.clone(), 2 * config.election_max));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(stagger_elections(raft.clone(), 2 * config.election_max));
         Ok(Self {
             raft,
             states,
@@ -137,6 +141,7 @@ impl Consensus {
             confirmed,
             log,
             machine,
+            _tasks: Arc::new(tasks),
         })
     }
 
