@@ -84,6 +84,8 @@ pub struct Seat {
     pub store: Store,
     disk: Arc<Mutex<Disk>>,
     consensus: ConsensusConfig,
+    slots: u16,
+    move_limits: MoveLimits,
     /// After how long others take the place of a node that is away
     repair_after: Option<Duration>,
     peers: Vec<String>,
@@ -91,6 +93,8 @@ pub struct Seat {
     comes: Duration,
     leave: Arc<Leave>,
     pub said: Arc<Said>,
+    /// With many slots, that takes most of a simulation's time
+    keeps_saying: bool,
     snapshot: Arc<Mutex<Option<Snapshot>>>,
 }
 
@@ -158,6 +162,8 @@ impl Seat {
                 election_max: election + Duration::from_millis(1),
                 ..ConsensusConfig::default()
             },
+            slots: SLOTS,
+            move_limits: MoveLimits { per_node: 2, slots: 3 },
             peers: hosts.iter().take(FOUNDERS).map(|host| addr(host)).collect(),
             comes: match at < FOUNDERS {
                 true => Duration::ZERO,
@@ -165,7 +171,22 @@ impl Seat {
             },
             leave: Arc::default(),
             said: Arc::default(),
+            keeps_saying: true,
             snapshot: Arc::default(),
+        }
+    }
+
+    /// One that comes at once, with the slots, limits and timers that programs have by default. All hosts but the last make the cluster.
+    pub fn as_in_production(seed: u64, at: usize, hosts: &[String]) -> Self {
+        Self {
+            peers: hosts[..hosts.len() - 1].iter().map(|host| addr(host)).collect(),
+            keeps_saying: false,
+            consensus: ConsensusConfig::default(),
+            slots: 1_024,
+            move_limits: MoveLimits { per_node: 1, slots: 64 },
+            repair_after: None,
+            comes: Duration::ZERO,
+            ..Self::new(seed, at, hosts)
         }
     }
 
@@ -230,7 +251,7 @@ impl Seat {
                 standalone: false,
                 settings: Settings {
                     replication_factor: 2,
-                    slots: SLOTS,
+                    slots: self.slots,
                     retention_seconds: 7 * 86_400,
                 },
                 given: GivenFlags::default(),
@@ -242,7 +263,7 @@ impl Seat {
             },
             consensus: self.consensus,
             moves: MoveConfig {
-                limits: MoveLimits { per_node: 2, slots: 3 },
+                limits: self.move_limits,
                 grace: GRACE,
                 repair_after: self.repair_after,
             },
@@ -254,8 +275,10 @@ impl Seat {
             return self.leave.fail().await;
         };
         self.said.say(false, false);
-        tokio::spawn(self.said.follow(cluster.clone()));
-        running.lock().insert(self.host, cluster.clone());
+        if self.keeps_saying {
+            tokio::spawn(self.said.follow(cluster.clone()));
+        }
+        running.lock().insert(self.host.clone(), cluster.clone());
         let local = Arc::new(LocalNode::new(
             Arc::new(self.store.clone()),
             self.store.clone(),
@@ -286,7 +309,7 @@ impl Seat {
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            served = wire.serve(callee) => Ok(served?),
+            served = wire.serve(addr(&self.host), callee) => Ok(served?),
             _ = cluster.failed() => self.leave.fail().await,
             () = leave => Ok(()),
         }

@@ -30,6 +30,8 @@ pub const PORT: u16 = 10_491;
 const CONNECT: Duration = Duration::from_secs(1);
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(3);
+/// Without a network.
+const ROUND_TRIP: Duration = Duration::from_millis(2);
 const WORKING: u8 = 0;
 const DONE: u8 = 1;
 
@@ -49,13 +51,36 @@ struct Table {
     answered: BTreeMap<u64, Parcel>,
     /// Addresses whose processes run
     running: BTreeSet<String>,
+    /// Who answers at each address, where there is no network
+    callees: Option<BTreeMap<String, Arc<Callee>>>,
+    calls: Calls,
 }
+
+/// How many calls between nodes there were, by the address that they went to and their name.
+pub type Calls = BTreeMap<(String, &'static str), u64>;
 
 /// The network, for all hosts.
 #[derive(Clone, Default)]
 pub struct Wire(Arc<Mutex<Table>>);
 
 impl Wire {
+    /// For hosts that share one runtime: each call arrives, after a moment. The simulated network looks at all pairs of hosts for each
+    /// host and tick, which is too slow for hundreds.
+    pub fn without_network() -> Self {
+        let wire = Self::default();
+        wire.0.lock().callees = Some(BTreeMap::new());
+        wire
+    }
+
+    /// Those since this was asked last.
+    pub fn take_calls(&self) -> Calls {
+        std::mem::take(&mut self.0.lock().calls)
+    }
+
+    fn count(&self, addr: &str, name: &'static str) {
+        *self.0.lock().calls.entry((addr.to_owned(), name)).or_default() += 1;
+    }
+
     /// Has `work` done by the node at an address.
     pub async fn call<T, F, Fut>(&self, addr: &str, work: F) -> io::Result<T>
     where
@@ -63,6 +88,12 @@ impl Wire {
         F: FnOnce(Arc<Callee>) -> Fut + Send + 'static,
         Fut: Future<Output = T> + Send + 'static,
     {
+        let callee = self.0.lock().callees.as_ref().map(|all| all.get(addr).cloned());
+        if let Some(callee) = callee {
+            sleep(ROUND_TRIP).await;
+            let callee = callee.ok_or(io::ErrorKind::ConnectionRefused)?;
+            return Ok(tokio::spawn(work(callee)).await?);
+        }
         let mut stream = timeout(CONNECT, TcpStream::connect(addr)).await??;
         let work: Work = Box::new(move |callee| Box::pin(async move { Box::new(work(callee).await) as Parcel }));
         let ticket = {
@@ -80,7 +111,13 @@ impl Wire {
     }
 
     /// Answers calls to this host.
-    pub async fn serve(&self, callee: Arc<Callee>) -> io::Result<()> {
+    pub async fn serve(&self, addr: String, callee: Arc<Callee>) -> io::Result<()> {
+        let is_direct = (self.0.lock().callees.as_mut())
+            .map(|all| all.insert(addr, callee.clone()))
+            .is_some();
+        if is_direct {
+            return std::future::pending().await;
+        }
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         loop {
             let (stream, _) = listener.accept().await?;
@@ -140,6 +177,7 @@ macro_rules! peer_calls {
         #[async_trait]
         impl Peer for Line {
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, PeerError> {
+                self.wire.count(&self.addr, stringify!($name));
                 let called = self.wire.call(&self.addr, move |callee| async move {
                     callee.cluster.peer().$name($($arg),*).await
                 });
@@ -164,6 +202,7 @@ macro_rules! node_calls {
         impl $contract for Line {
             $($($own)*)?
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, $error> {
+                self.wire.count(&self.addr, stringify!($name));
                 let called = self.wire.call(&self.addr, move |callee| async move {
                     callee.$name($($arg),*).await
                 });
