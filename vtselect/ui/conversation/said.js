@@ -11,8 +11,8 @@ import { markdown } from './markdown.js';
 /** @typedef {import('./types.js').Excerpt} Excerpt */
 /** @typedef {import('./types.js').Prose} Prose */
 
-/** Lines that are shown at first: of what people and models say, and of what tools take and give. */
-export const LINES = { message: 30, data: 8 };
+/** How many lines are shown at first, and what is done with a text that is no JSON. What tools take and give may be code: it stays as it is. */
+export const FORMS = { message: { lines: 18, isMarkdown: true }, data: { lines: 8, isMarkdown: false } };
 /** Letters in a line, about. */
 const WIDE = 110;
 /** Longer texts are shown as they are. */
@@ -21,13 +21,13 @@ const LONGEST_MARKDOWN = 100_000;
 /** Whether nothing is lost in one line of so many letters. @param {Excerpt} excerpt @param {number} letters */
 export const fitsLine = ({ text, whole }, letters) => !whole && text.length <= letters && !/\\n/.test(text);
 
-/** @param {Excerpt} excerpt @param {number} lines One of `LINES` @param {AbortSignal} signal */
-export function said(excerpt, lines, signal) {
+/** @param {Excerpt} excerpt @param {typeof FORMS.data} form @param {AbortSignal} signal */
+export function said(excerpt, { lines, isMarkdown }, signal) {
   let { text, whole } = excerpt;
-  const body = make('div', { class: 'prose', dir: 'auto' }, drawn(text, whole !== undefined));
+  const body = make('div', { class: 'prose', dir: 'auto' }, drawn(text, whole !== undefined, isMarkdown));
   const needed = () =>
     (body.querySelector('.data')?.textContent ?? text).split('\n').reduce((sum, line) => sum + 1 + Math.floor(line.length / WIDE), 0);
-  const isLong = needed() > lines * 1.5;
+  const isLong = needed() > lines * 1.7;
   if (!isLong && !whole) return body;
 
   let isOpen = false;
@@ -44,7 +44,7 @@ export function said(excerpt, lines, signal) {
         const asked = { trace_id: whole.traceId, span_id: whole.spanId, hash: whole.hash };
         text = (await json('ui/message', asked, { signal })).value.text;
         whole = undefined;
-        fill(body, drawn(text, false));
+        fill(body, drawn(text, false, isMarkdown));
       }
       isOpen = !isOpen;
       draw();
@@ -58,15 +58,15 @@ export function said(excerpt, lines, signal) {
   return make('div', {}, body, more);
 }
 
-/** @param {string} text @param {boolean} isCut */
-function drawn(text, isCut) {
+/** @param {string} text @param {boolean} isCut @param {boolean} isMarkdown */
+function drawn(text, isCut, isMarkdown) {
   const end = isCut ? '…' : '';
   const data = isCut ? laidOutBeginning(text) : laidOut(text);
   if (data !== text || /^\s*(\{\s*["}]|\[\s*["{\]])/.test(text)) {
     const isShort = !isCut && fitsLine({ text }, WIDE);
     return [make('pre', { class: 'data' }, isShort ? inOneLine({ text }) : data + end)];
   }
-  return text.length > LONGEST_MARKDOWN ? [make('p', {}, text)] : markdown(text + end).map(node);
+  return isMarkdown && text.length <= LONGEST_MARKDOWN ? markdown(text + end).map(node) : [make('p', {}, text + end)];
 }
 
 /** @param {Prose} prose @returns {Node | string} */

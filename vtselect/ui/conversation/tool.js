@@ -4,7 +4,7 @@ import { place } from '../shared/colour.js';
 import { icon, make } from '../shared/dom.js';
 import { counted, duration } from '../shared/format.js';
 import { inOneLine } from '../trace/laid_out.js';
-import { LINES, fitsLine, said } from './said.js';
+import { FORMS, fitsLine, said } from './said.js';
 
 /** @typedef {import('./types.js').ToolCall} ToolCall */
 /** @typedef {import('./types.js').SpanBehind} SpanBehind */
@@ -23,7 +23,7 @@ export function toolCall(tool, within, setting) {
   const name = tool.name || 'a tool';
   const short = tool.arguments && fitsLine(tool.arguments, BESIDE_NAME) ? inOneLine(tool.arguments) : null;
   /** @param {string} title @param {import('./types.js').Excerpt | null} text */
-  const data = (title, text) => text && part(title, text.text.trim() ? said(text, LINES.data, signal) : note('empty'));
+  const data = (title, text) => text && part(title, text.text.trim() ? said(text, FORMS.data, signal) : note('empty'));
   return make(
     'div',
     { class: `tool${tool.failure === null ? '' : ' broken'}` },
@@ -40,7 +40,8 @@ export function toolCall(tool, within, setting) {
     tool.failure !== null && part('Failed', [failureLine(tool.failure), tool.cause && cause(tool.cause, setting)]),
     tool.spans.length > 0 && part('Behind it', behind(tool, setting)),
     within,
-    tool.resultIsAnswer ? part('Result', note('the answer above')) : data('Result', tool.result),
+    tool.resultIsAnswer && part('Result', note('the answer above')),
+    tool.result?.text !== tool.failure && data('Result', tool.result),
     data('Model got', tool.told),
   );
 }

@@ -2,7 +2,7 @@
 
 import { make } from '../shared/dom.js';
 import { counted, duration } from '../shared/format.js';
-import { LINES, said } from './said.js';
+import { FORMS, said } from './said.js';
 import { failureLine, toolCall } from './tool.js';
 import { brief, dotted, tokensInWords } from './usage.js';
 
@@ -102,7 +102,7 @@ function item(run, setting) {
 /** @param {Message} entry @param {Setting} setting */
 function message({ kind, speaker, said: excerpt }, { signal }) {
   if (kind === 'attachment') return make('p', { class: 'second attachment' }, `Attached: ${excerpt.text}`);
-  const text = said(excerpt, LINES.message, signal);
+  const text = said(excerpt, FORMS.message, signal);
   if (kind === 'text' && speaker !== 'system') return text;
   // The beginning is drawn by the style sheet: so the text is on the page once, also for those who search or hear it.
   const title = make(

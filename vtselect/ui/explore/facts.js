@@ -30,12 +30,13 @@ export async function facts(asked, signal) {
 /** @param {Question} asked @param {Facts} found */
 export function factsLine(asked, found) {
   const { one } = KINDS[asked.of];
+  const many = asked.of === 'runs' ? 'requests and runs' : `${one}s`;
   const fact = (/** @type {string} */ value, /** @type {string} */ text) =>
     make('span', {}, make('b', {}, value), ' ', make('span', { class: 'second' }, text));
   const below = (/** @type {string} */ text, /** @type {number} */ value) =>
     make('span', {}, make('span', { class: 'second' }, text), ' ', make('b', {}, duration(value)));
   return [
-    make('h1', {}, count(found.total), ' ', make('span', { class: 'second plain' }, found.total === 1 ? one : `${one}s`)),
+    make('h1', {}, count(found.total), ' ', make('span', { class: 'second plain' }, found.total === 1 ? one : many)),
     fact(rate(found.total / seconds(asked.range)), 'per second'),
     make(
       'span',
