@@ -144,7 +144,8 @@ async fn a_stop_at_any_step_leaves_nothing_behind() {
             ..environment()
         };
         let engine = Engine::open_in(config(dir.path(), &[]), failing).unwrap();
-        // Whichever thread comes to the step stops there.
+        // Only one pass may meet the step: a second one would go on where a real process has ended.
+        engine.inner.expiry.signal.stop();
         drop(engine.empty_bin(u32::MAX).await);
         drop(engine.expire().await);
         drop(engine);
