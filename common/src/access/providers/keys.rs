@@ -72,10 +72,10 @@ impl KeySet {
     /// Reads a JWK Set. Keys for encryption and of other kinds are passed over.
     pub(super) fn parse(json: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
-        struct Form {
+        struct KeySetForm {
             keys: Vec<Value>,
         }
-        let form: Form = serde_json::from_str(json).map_err(|error| format!("no set of keys (JWKS): {error}"))?;
+        let form: KeySetForm = serde_json::from_str(json).map_err(|error| format!("no set of keys (JWKS): {error}"))?;
         let keys: Vec<Key> = form.keys.iter().filter_map(Key::of).collect();
         match keys.len() {
             0 => Err("the set has no public key for signatures".to_owned()),
