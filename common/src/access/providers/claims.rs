@@ -62,7 +62,7 @@ impl Claims {
     /// Some providers write truth values as texts.
     fn says(&self, name: &str, truth: bool) -> bool {
         let value = self.0.get(name);
-        value.is_some_and(|value| *value == truth || *value == truth.to_string())
+        value.is_some_and(|value| *value == truth || *value == if truth { "true" } else { "false" })
     }
 }
 

@@ -165,7 +165,7 @@ fn span((trace, id, parent): (u64, u64, u64), (service, name): (&str, &str), (st
 /// 60th takes two seconds.
 fn shop() -> Vec<Span> {
     let order = |number: u64| {
-        let (at, fails) = ((number - 1) * 30_000 + 1_000, number > 80 && number % 2 == 0);
+        let (at, fails) = ((number - 1) * 30_000 + 1_000, number > 80 && number.is_multiple_of(2));
         let query = if number == 60 { 2_000 } else { 10 };
         let mut front = span((number, 1, 0), ("front", "POST /order"), (at, query + 20));
         let mut cart = span((number, 2, 1), ("cart", "load"), (at + 5, query + 10));
