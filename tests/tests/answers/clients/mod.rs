@@ -63,7 +63,10 @@ const READ_OTHERWISE: &[(&str, &[&str])] = &[
     ),
     ("the web interface in `tests/ui`, and `vtctl usage`", &["/select/usage"]),
     ("operators", &["/internal/queries", "/internal/queries/end"]),
-    ("`vtctl export`, whose files DuckDB reads in `tests/e2e`", &["/select/export"]),
+    (
+        "`vtctl export`, whose files DuckDB reads in `tests/e2e`",
+        &["/select/export"],
+    ),
     ("people and language models", &["/select/tempo/api/v2/traces/diff"]),
 ];
 

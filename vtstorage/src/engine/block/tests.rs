@@ -289,6 +289,7 @@ fn texts_of(column: &Column, span: &Span) -> Vec<String> {
     let non_empty = |text: &str| if text.is_empty() { vec![] } else { vec![text.to_owned()] };
     let signed = |value: u64| value.cast_signed().to_string();
     match column {
+        Column::Computed(_) => unreachable!("not among the tested columns"),
         Column::Field(field) => match field {
             SpanField::TraceId => vec![span.trace_id.to_string()],
             SpanField::SpanId => vec![span.span_id.to_string()],
