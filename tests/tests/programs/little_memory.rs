@@ -6,9 +6,10 @@ use prost::Message;
 use std::ops::Range;
 use std::sync::Barrier;
 use std::thread;
+use std::time::{Duration, Instant};
 use tests::cgroup::MemoryGroup;
 use tests::load::{attribute, request_of};
-use tests::process::{Client, Options, Program, Server};
+use tests::process::{Client, Options, PATIENCE, Program, Server};
 
 const GIB: u64 = 1 << 30;
 const QUERIES: usize = 40;
@@ -38,8 +39,15 @@ fn load(to: &Client, ids: Range<u64>) {
             span
         });
         let body = request_of("heavy", spans.collect()).encode_to_vec();
-        let (status, answer) = to.post("/v1/traces", PROTOBUF, &body);
-        assert_eq!(status, 200, "{answer}");
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            match to.post("/v1/traces", PROTOBUF, &body) {
+                (200, _) => break,
+                // As senders do: on a busy machine, blocks are written more slowly than this sends.
+                (429 | 503, _) if Instant::now() < deadline => thread::sleep(Duration::from_millis(200)),
+                (status, answer) => panic!("{status}: {answer}"),
+            }
+        }
     }
 }
 

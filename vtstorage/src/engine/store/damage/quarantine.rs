@@ -16,6 +16,10 @@ impl StoreInner {
     pub(crate) fn quarantine_block(&self, block: &Arc<StoredBlock>, why: &StorageError) {
         let (day, id) = (block.day, block.id);
         let _commit = self.commit.lock();
+        // What stands for a stop in tests may have left the view behind the disk. A process that has ended would not look.
+        if self.environment.failpoints.fired() {
+            return;
+        }
         let mut partitions = (*self.heads.partitions()).clone();
         let Some(view) = partitions.get_mut(&day).filter(|view| view.block(id).is_some()) else {
             return;

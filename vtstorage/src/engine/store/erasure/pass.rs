@@ -140,11 +140,12 @@ impl StoreInner {
         self.wait_until("RocksDB has not deleted the files that it has rewritten", || {
             let unused = self.rocks.unused_tables()?;
             tables.retain(|table| unused.contains(table));
-            let has_logs = !self.rocks.log_files()?.is_disjoint(&logs);
-            if has_logs {
+            let are_gone = tables.is_empty() && self.rocks.log_files()?.is_disjoint(&logs);
+            // Also for tables: one that somebody was reading when it was rewritten is deleted only after the next flush.
+            if !are_gone {
                 self.rocks.begin_another_log()?;
             }
-            Ok(tables.is_empty() && !has_logs)
+            Ok(are_gone)
         })
     }
 

@@ -102,7 +102,6 @@ impl Failpoints {
     }
 
     /// Whether the step was reached so often that it stopped the store.
-    #[cfg(test)]
     pub(crate) fn fired(&self) -> bool {
         self.0
             .as_ref()

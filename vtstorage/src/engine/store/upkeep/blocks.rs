@@ -228,10 +228,11 @@ impl StoreInner {
         if free.is_empty() {
             return Ok(());
         }
-        self.hit(Failpoint::MergeDelete)?;
         let blocks = free.iter().map(|block| (block.day, block.id)).collect::<Vec<_>>();
+        let deleted = self.hit(Failpoint::MergeDelete);
+        let deleted = deleted.and_then(|()| delete_chunks(&self.rocks, &blocks));
         // Otherwise their chunks would stay until the next start.
-        delete_chunks(&self.rocks, &blocks).inspect_err(|_| self.retired.lock().blocks.extend(free))
+        deleted.inspect_err(|_| self.retired.lock().blocks.extend(free))
     }
 
     fn delete_partition(&self, day: u32) -> Result<(), StorageError> {
