@@ -55,7 +55,7 @@ done < <(grep -o '"traceId":"[0-9a-f]*","spanId":"[0-9a-f]*","parentSpanId"' "$d
 say "$came_back of $sent spans came back by trace id, $(spans_of "$dir/search.json") by the search"
 ok=1
 [ "$came_back" = "$sent" ] && [ "$(spans_of "$dir/search.json")" -ge 6 ] || ok=
-curl -fsS "$base/ui/" | grep -q '<base href' || { printf 'demo: the web interface is missing\n' >&2; ok=; }
+[[ $(curl -fsS "$base/ui/") == *'<base href'* ]] || { printf 'demo: the web interface is missing\n' >&2; ok=; }
 for name in cart checkout frontend mailer payment; do
   grep -q "\"$name\"" "$dir/services.json" || { printf 'demo: service %s is missing\n' "$name" >&2; ok=; }
 done
