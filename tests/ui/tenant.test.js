@@ -31,9 +31,12 @@ before(async () => {
   [browser, server] = await Promise.all([open(), start([`--tenant.config=${tenants}`])]);
 });
 after(async () => {
-  await browser.close();
-  await server.stop();
-  await rm(folder, { recursive: true });
+  try {
+    await browser.close();
+  } finally {
+    await server.stop();
+    await rm(folder, { recursive: true });
+  }
 });
 
 test('who names no tenant reads which one it is, and finds the way back to it', async () => {
@@ -91,6 +94,8 @@ test('users are offered their own tenants, and no picker where they have one', a
   const [button, panel] = [page.getByTitle('Tenant'), page.getByRole('group', { name: 'Tenant' })];
   const shown = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
   const comeAs = async (/** @type {string} */ user) => {
+    // Or the page that is open would go on asking for its tenant, as the next user.
+    await page.goto('about:blank');
     await page.setExtraHTTPHeaders({ authorization: `Bearer ${user}` });
     await page.goto(`${guarded.url}/ui/`);
   };

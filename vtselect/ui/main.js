@@ -3,9 +3,8 @@
 import { about, services } from './shared/about.js';
 import { onUnknownUser } from './shared/api.js';
 import { base, go, path, watch } from './shared/address.js';
-import { fill, make } from './shared/dom.js';
+import { fill, make, style } from './shared/dom.js';
 import { notLoaded, notice } from './shared/notice.js';
-import { style } from './shared/style.js';
 import { renew } from './shared/time.js';
 import { bar } from './frame/bar.js';
 import { modernise } from './frame/old_links.js';

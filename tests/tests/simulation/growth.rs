@@ -1,7 +1,7 @@
 //! What grows with the number of storage nodes. Clusters of several sizes run without faults, with the numbers of slots and the limits of
 //! production, on a simulated clock: each rests, is asked, and gets one more node.
 //!
-//! `VT_SIM_NODES=3,12,100,300` chooses the sizes; `docs/sizing.md` has what they come to.
+//! `VT_SIM_NODES=3,12,100,300` chooses the sizes, and `--nocapture` shows what they come to.
 
 use super::clients::{self, Load, TENANT};
 use super::dice::Dice;

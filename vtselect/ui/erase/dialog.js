@@ -2,9 +2,8 @@
 
 import { forget } from '../frame/recent.js';
 import { ApiError } from '../shared/api.js';
-import { fill, make } from '../shared/dom.js';
+import { fill, make, style } from '../shared/dom.js';
 import { button, sentence } from '../shared/notice.js';
-import { style } from '../shared/style.js';
 import { call } from './calls.js';
 import { progress, question } from './told.js';
 import { fields, labelled, wishOf } from './wish.js';

@@ -155,3 +155,17 @@ export function find(root, selector, type) {
   if (!(found instanceof type)) throw new Error(`no ${selector} on this page`);
   return found;
 }
+
+/** @type {Map<string, Promise<void>>} Style sheets by their address */
+const styles = new Map();
+
+/** Loads a style sheet, once. A page without its style sheet is still better than none. @param {string} href */
+export function style(href) {
+  const known = styles.get(href);
+  if (known) return known;
+  const loaded = new Promise((/** @type {(done: void) => void} */ done) => {
+    document.head.append(make('link', { rel: 'stylesheet', href, onload: () => done(), onerror: () => done() }));
+  });
+  styles.set(href, loaded);
+  return loaded;
+}

@@ -2,9 +2,8 @@
 
 import { byTurn, entryList, leftOut, withoutContent } from '../conversation/transcript.js';
 import { link } from '../shared/address.js';
-import { fill, make } from '../shared/dom.js';
+import { fill, make, style } from '../shared/dom.js';
 import { failure, notice, partialNote } from '../shared/notice.js';
-import { style } from '../shared/style.js';
 
 /** @typedef {import('./view.js').View} View */
 
