@@ -149,8 +149,8 @@ impl Seat {
         let disk = Disk::new(dice.clone(), Incarnation(at as u128 + 1));
         // What the disk has drawn is not drawn again.
         dice.next();
-        // The consensus library draws an election timeout for each election, between bounds. Here each node has one for ever, so
-        // that a seed fixes it. Two nodes' differ by much, or they could stand against each other for ever.
+        // The consensus library draws a node's election timeout at each start, between bounds. Here the seed fixes it. Two nodes'
+        // differ by much, so that they seldom stand against each other.
         let election = Duration::from_millis(250 * at as u64) + dice.millis(525, 535);
         Self {
             host: hosts[at].clone(),
