@@ -46,11 +46,11 @@ bench: setup ## run the benchmarks, on a release build
 demo: ## start a single node with sample traces in it
 	@[ -x "$(quick)/vtsingle" ] || echo 'The first demo compiles RocksDB, then vtsingle, which takes a while. Later ones start at once.'
 	@scripts/setup.sh build
-	$(in_env) cargo build --profile quick -p vtsingle
+	$(in_env) cargo build --profile quick --no-default-features -p vtsingle
 	VT_BIN_DIR="$(quick)" $(in_env) scripts/demo.sh
 
 demo-cluster: setup ## start a cluster, kill a storage node under load, count the spans
-	$(in_env) cargo build --profile quick -p vtstorage -p vtinsert -p vtselect -p vtctl
+	$(in_env) cargo build --profile quick --no-default-features -p vtstorage -p vtinsert -p vtselect -p vtctl
 	VT_BIN_DIR="$(quick)" $(in_env) scripts/demo-cluster.sh
 
 fix: setup-test ## format, and apply what clippy and ruff can fix by themselves
