@@ -44,7 +44,7 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src",
-        "engine < cluster|hints|leaf < replicas|server < transfer < node",
+        "engine < cluster|hints|leaf < bucket < replicas|server < transfer < node",
     ),
     (
         "vtstorage/src/engine",
@@ -56,12 +56,12 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < log < memory < control < inner < damage|trace_index|usage < repeats < write < upkeep < recovery < hints < erasure < expiry < engine",
+        "setup < policy < disk < log < memory < control < inner < damage|trace_index|usage < repeats < write < upkeep < recovery < hints < erasure < editions|expiry < engine",
     ),
     // What front APIs share stands below them.
     (
         "vtselect/src",
-        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp < router < node",
+        "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < router < node",
     ),
     (
         "vtselect/src/logsql",

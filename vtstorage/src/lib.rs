@@ -1,6 +1,7 @@
 //! Storage node: the engine that keeps spans, and the leaf that answers query plans over them. It knows no HTTP query
 //! API and no query language.
 
+pub mod bucket;
 pub mod cluster;
 pub mod engine;
 #[cfg(test)]

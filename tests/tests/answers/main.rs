@@ -2,6 +2,7 @@
 //! their clients call them.
 
 mod clients;
+mod contract_bucket;
 mod contract_cluster;
 mod contract_engine;
 mod contract_memory;
@@ -12,6 +13,7 @@ mod languages;
 mod logsql_http;
 mod tempo_grafana;
 mod tempo_random;
+mod weights;
 
 use clap::{Args as _, Command, FromArgMatches as _};
 use std::path::Path;

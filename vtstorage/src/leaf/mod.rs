@@ -2,8 +2,9 @@
 //!
 //! `filter` makes of a plan's filter the set of matching rows of a block or head batch; what is done with them is a
 //! file per shape of answer: `search`, `traces`, `calls`, `catalogue`, `columns`, `rows`, `aggregate`, `summaries`.
-//! `extent` restricts them to slots and epochs. `execute` runs them on the query pool, `fanout` spreads their work over
+//! `weights` says for how many spans rows count. `extent` restricts them to slots and epochs. `execute` runs them on the query pool, `fanout` spreads their work over
 //! its threads, `stream` carries the answer back. `copies` is for other nodes that have the same spans.
+//! `older` adds days that lie elsewhere.
 
 mod aggregate;
 mod calls;
@@ -14,6 +15,7 @@ mod execute;
 mod extent;
 mod fanout;
 pub mod filter;
+mod older;
 mod query;
 mod rows;
 mod search;
@@ -27,10 +29,13 @@ mod testing;
 mod tests;
 mod top;
 mod traces;
+mod weights;
 
 use crate::engine::store::Engine;
 
-pub use copies::{DaySpans, Exports, Stored};
+pub use copies::{DaySpans, EditionOrder, Exports, Stored};
+pub(crate) use copies::Digests;
+pub(crate) use older::OlderDays;
 pub use query::{Damage, TraceIndex};
 
 /// About how many times as large owned spans are as the rows of a batch that they are made of.

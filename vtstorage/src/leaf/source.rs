@@ -3,10 +3,10 @@
 use super::aggregate::usage::cpu::named_by;
 use super::query::{Damage, Query, TraceIndex, leave_out};
 use super::stream::{Part, PartStream};
-use super::{Leaf, execute};
+use super::{Leaf, OlderDays, execute};
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::store::{BlockFinder, Engine, NamedValues, View};
+use crate::engine::store::{BlockFinder, Engine, NamedValues, Sight, View};
 use async_trait::async_trait;
 use common::cluster::{Extent, NodeAnswers, NodePart};
 use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
@@ -50,10 +50,10 @@ fn range_of(plan: &Plan) -> TimeRange {
 }
 
 /// What a plan sees, and whether some of that cannot be read. The bin counts only for who looks for what is to be erased: its days
-/// may be brought back.
+/// may be brought back, and so may the whole edition of a thinned one.
 fn seen_by(engine: &Engine, plan: &Plan, context: &QueryContext, extent: Option<&Extent>) -> (View, bool) {
     if context.is_for_erasure() {
-        return engine.stored_view_of(range_of(plan), extent);
+        return engine.view_for(Sight::Fullest, range_of(plan), extent);
     }
     engine.note_query();
     engine.view_of(plan.tenant, range_of(plan), extent)
@@ -82,12 +82,17 @@ impl Leaf<'_> {
     ///
     /// A [`common::query::Shape::Search`] finds traces by their spans in the extent and gives all spans of them that are
     /// stored here; the extent of a [`common::query::Shape::Catalogue`] is of no meaning.
-    pub fn query_within(
+    pub fn query_within(self, plan: Plan, extent: Extent, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+        self.prepare_within(plan, extent, context)?.start_for_node()
+    }
+
+    /// The first half of [`Self::query_within`].
+    pub(crate) fn prepare_within(
         self,
         mut plan: Plan,
         extent: Extent,
         context: QueryContext,
-    ) -> Result<NodeAnswers, QueryError> {
+    ) -> Result<Prepared, QueryError> {
         let damage = Damage::default();
         if !context.is_for_erasure() {
             plan.range = self.0.kept_of(plan.tenant, plan.range);
@@ -102,9 +107,43 @@ impl Leaf<'_> {
         if !extent.ranges.is_empty() || matches!(plan.shape, Shape::Usage(_)) {
             charge(self.0, &plan, &context);
         }
-        let query = query_of(self.0, plan, context, view)?;
-        let answer = execute::start(query.restrict(extent, damage.clone()))?;
-        Ok(with_end(answer, damage))
+        let query = query_of(self.0, plan, context, view)?.restrict(extent, damage.clone());
+        Ok(Prepared { query, damage })
+    }
+
+    /// The first half of [`SpanSource::query`].
+    pub(crate) fn prepare(self, plan: Plan, context: QueryContext) -> Result<Prepared, QueryError> {
+        let (view, lacks) = seen_by(self.0, &plan, &context, None);
+        if lacks {
+            leave_out(&context)?;
+        }
+        charge(self.0, &plan, &context);
+        Ok(Prepared {
+            query: query_of(self.0, plan, context, view)?.or_partial(),
+            damage: Damage::default(),
+        })
+    }
+}
+
+/// A query that has its view of the store, and has not begun.
+pub(crate) struct Prepared {
+    query: Query,
+    damage: Damage,
+}
+
+impl Prepared {
+    /// It sees these days, too.
+    pub(crate) fn and(mut self, older: OlderDays) -> Self {
+        older.add_to(&mut self.query);
+        self
+    }
+
+    pub(crate) fn start(self) -> Result<AnswerStream, QueryError> {
+        execute::answers(self.query)
+    }
+
+    pub(crate) fn start_for_node(self) -> Result<NodeAnswers, QueryError> {
+        Ok(with_end(execute::start(self.query)?, self.damage))
     }
 }
 
@@ -131,12 +170,7 @@ fn with_end(answer: PartStream, damage: Damage) -> NodeAnswers {
 #[async_trait]
 impl SpanSource for Engine {
     async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-        let (view, lacks) = seen_by(self, &plan, &context, None);
-        if lacks {
-            leave_out(&context)?;
-        }
-        charge(self, &plan, &context);
-        execute::answers(query_of(self, plan, context, view)?.or_partial())
+        Leaf(self).prepare(plan, context)?.start()
     }
 }
 

@@ -78,10 +78,15 @@ impl fmt::Debug for StoredBlock {
 impl StoredBlock {
     /// A block whose header `chunks` can read.
     pub fn new(id: BlockId, day: u32, header: &BlockHeader, chunks: Arc<dyn ChunkSource>) -> Self {
+        Self::summarized(id, day, BlockSummary::of(header), chunks)
+    }
+
+    /// The same, where the header is not at hand.
+    pub fn summarized(id: BlockId, day: u32, summary: BlockSummary, chunks: Arc<dyn ChunkSource>) -> Self {
         Self {
             id,
             day,
-            summary: BlockSummary::of(header),
+            summary,
             superseded: Arc::default(),
             chunks,
             held: OnceLock::new(),

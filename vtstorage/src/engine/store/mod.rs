@@ -21,11 +21,13 @@
 //! | `hints` | Writes kept for nodes that are away |
 //! | `erasure` | Takes what is erased out of all of these |
 //! | `expiry` | Deletes spans that their tenant no longer keeps, of days that others keep |
+//! | `editions` | Deletes the edition of a thinned day that nobody will see again |
 //! | `engine` | [`Engine`], the door: opens the store, runs its threads, hands calls on |
 
 mod control;
 mod damage;
 mod disk;
+mod editions;
 mod engine;
 mod erasure;
 mod expiry;
@@ -52,9 +54,10 @@ pub use control::query_cpu::{CpuAccount, NamedValues};
 pub use control::retention::KEEPS_ALL;
 pub use disk::catalogue::{Catalogue, Seen, SpanName};
 pub use disk::damage_record::Damaged;
-pub use engine::Engine;
+pub use engine::{Engine, Surplus};
 pub use hints::{Hint, HintStore};
 pub use memory::view::{HeadBatch, PartitionView, View};
+pub use policy::editions::Sight;
 pub use policy::limits::WaitingLimit;
 pub use setup::cache_size::CacheSize;
 pub use setup::config::{StorageConfig, WalSync};
@@ -65,4 +68,4 @@ pub use setup::failpoint::{Failpoint, Failpoints};
 pub use trace_index::BlockFinder;
 pub use upkeep::gauges::EngineStats;
 pub use usage::{Meter, StoredBytes};
-pub(crate) use write::part_of;
+pub(crate) use write::{Sifted, part_of};

@@ -18,6 +18,12 @@ impl Engine {
         self.inner.erasures.has_queries.store(true, Ordering::Relaxed);
     }
 
+    /// For other long work to call after each block, with the time at which it began that: it rests as a pass does.
+    pub(crate) fn rest_for_queries(&self) -> impl Fn(std::time::Instant) + Send + use<> {
+        let inner = self.inner.clone();
+        move |begun| inner.rest_for_queries(begun)
+    }
+
     /// Keeps the text of a list durably. It has no effect until [`Self::hide_erased`] is given its order.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::rows::{Revision, RowSet, SupersededRows};
 use crate::engine::store::disk::catalogue::Catalogue;
 use crate::engine::store::disk::partition::Partition;
+use crate::engine::store::policy::editions::{Editions, Sight};
 use crate::engine::store::policy::first_days::FirstDays;
 use common::ids::{Epoch, TenantId};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -145,6 +146,8 @@ pub struct View {
     pub(crate) first_start: u64,
     /// In a view of all tenants, where they keep different days. Blocks may still have earlier spans: see [`Self::keeps`]
     pub(crate) first_days: Option<Arc<FirstDays>>,
+    /// Which rows of heads are left out as they are of another edition; `None` where none are. Such blocks are not in the view
+    pub(crate) editions: Option<(Arc<Editions>, Sight)>,
 }
 
 impl View {
@@ -153,7 +156,7 @@ impl View {
         Some(block.superseded.at(self.revision, block.summary.rows)?.others())
     }
 
-    /// The same of a head batch, without those of days that are left out.
+    /// The same of a head batch, without those of days and editions that are left out.
     pub fn current_rows_of_head(&self, head: &HeadBatch) -> Option<RowSet> {
         let rows = head.batch.rows.len() as u32;
         let mut hidden = head.superseded.at(self.revision, rows);
@@ -162,6 +165,13 @@ impl View {
             let hidden = hidden.get_or_insert_with(|| RowSet::empty(rows));
             let early = (0..).zip(&head.batch.rows).filter(|(_, row)| row.start < first_start);
             early.for_each(|(number, _)| hidden.insert(number));
+        }
+        if let Some((editions, sight)) = &self.editions
+            && UnixNanos(head.min_start).day() < editions.first_untouched_day()
+        {
+            let is_seen = |start: u64| editions.has(*sight, UnixNanos(start).day(), head.batch.epoch);
+            let others = (0..).zip(&head.batch.rows).filter(|(_, row)| !is_seen(row.start));
+            others.for_each(|(number, _)| hidden.get_or_insert_with(|| RowSet::empty(rows)).insert(number));
         }
         Some(hidden?.others())
     }
@@ -186,6 +196,7 @@ impl View {
             revision: self.revision,
             first_start: self.first_start,
             first_days: self.first_days.clone(),
+            editions: self.editions.clone(),
         }
     }
 
@@ -221,7 +232,7 @@ impl View {
 
     /// Leaves out the spans of earlier days.
     pub(crate) fn keep_from(&mut self, day: u32) {
-        self.first_start = u64::from(day).saturating_mul(NANOS_PER_DAY);
+        self.first_start = self.first_start.max(u64::from(day).saturating_mul(NANOS_PER_DAY));
         if self.partitions.first_key_value().is_some_and(|(first, _)| *first < day) {
             let kept = self.partitions.range(day..);
             self.partitions = Arc::new(kept.map(|(day, view)| (*day, view.clone())).collect());
@@ -232,6 +243,42 @@ impl View {
     pub(crate) fn keep_from_each(&mut self, first: Arc<FirstDays>) {
         self.keep_from(first.earliest());
         self.first_days = Some(first).filter(|first| first.earliest() < first.latest());
+    }
+
+    /// Leaves out the editions that somebody does not see.
+    pub(crate) fn keep_editions(&mut self, editions: Arc<Editions>, sight: Sight) {
+        if editions.are_unused() {
+            return;
+        }
+        let is_seen = |block: &Arc<StoredBlock>| editions.has(sight, block.day, block.epoch());
+        let all = self.partitions.clone();
+        for (day, both) in all.range(..editions.first_untouched_day()) {
+            if !both.blocks.iter().all(is_seen) {
+                let mut seen = PartitionView::clone(both);
+                seen.blocks.retain(is_seen);
+                seen.chunk_bytes.retain(|id, _| both.block(*id).is_some_and(is_seen));
+                Arc::make_mut(&mut self.partitions).insert(*day, seen.into());
+            }
+        }
+        self.editions = Some((editions, sight));
+    }
+
+    /// Adds blocks, ascending by id, of days that it has none of. They lie elsewhere, and so do their names.
+    pub(crate) fn add_earlier_days(&mut self, blocks: Vec<Arc<StoredBlock>>) {
+        let mut days: BTreeMap<u32, Vec<Arc<StoredBlock>>> = BTreeMap::new();
+        for block in blocks {
+            days.entry(block.day).or_default().push(block);
+        }
+        for (day, blocks) in days {
+            let view = PartitionView {
+                day,
+                blocks,
+                catalogue: Catalogue::new(0).into(),
+                chunk_bytes: BTreeMap::new(),
+                partition: Partition::new(day).into(),
+            };
+            Arc::make_mut(&mut self.partitions).insert(day, view.into());
+        }
     }
 
     /// Leaves out blocks that were made before this one.
@@ -299,6 +346,7 @@ impl View {
             revision: Revision::FIRST,
             first_start: 0,
             first_days: None,
+            editions: None,
         }
     }
 }

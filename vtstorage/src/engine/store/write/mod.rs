@@ -14,4 +14,4 @@ mod replica;
 mod sift;
 
 pub(crate) use cut::part_of;
-pub(super) use sift::Sifted;
+pub(crate) use sift::Sifted;

@@ -1,0 +1,81 @@
+//! What `--bucket.url` names.
+
+use super::config::BucketConfig;
+use super::error::BucketError;
+use common::config::without_secrets;
+use object_store::ObjectStore;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cloud {
+    S3,
+    Gcs,
+    Azure,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+pub(super) enum Address {
+    Folder(PathBuf),
+    Cloud { cloud: Cloud, bucket: String, prefix: Path },
+}
+
+impl Address {
+    pub(super) fn parse(url: &str) -> Result<Self, BucketError> {
+        let bad = || {
+            BucketError::Config(format!(
+                "--bucket.url: expected s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///FOLDER, got {:?}; \
+                 the address of a server belongs in --bucket.endpoint, and credentials in --bucket.secretsDir",
+                without_secrets(url)
+            ))
+        };
+        let (cloud, rest) = match url.split_once("://").ok_or_else(bad)? {
+            ("file", folder) if folder.starts_with('/') => return Ok(Self::Folder(folder.into())),
+            ("s3", rest) => (Cloud::S3, rest),
+            ("gs", rest) => (Cloud::Gcs, rest),
+            ("az", rest) => (Cloud::Azure, rest),
+            _ => return Err(bad()),
+        };
+        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if bucket.is_empty() || !bucket.chars().all(is_plain) || prefix.contains(['?', '#', '@']) {
+            return Err(bad());
+        }
+        Ok(Self::Cloud {
+            cloud,
+            bucket: bucket.into(),
+            prefix: Path::parse(prefix).map_err(|_| bad())?,
+        })
+    }
+
+    pub(super) fn open(&self, config: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
+        match self {
+            // It is not made here: where a shared folder is not mounted, days would end up on this node's disk alone.
+            Self::Folder(folder) => match LocalFileSystem::new_with_prefix(folder) {
+                Ok(store) if folder.is_dir() => Ok(Arc::new(store.with_fsync(true))),
+                _ => Err(BucketError::Config(format!(
+                    "--bucket.url: there is no folder {}: make it, or mount it",
+                    folder.display()
+                ))),
+            },
+            Self::Cloud { cloud, bucket, prefix } => {
+                let store = open_cloud(*cloud, bucket, config)?;
+                Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
+            }
+        }
+    }
+}
+
+#[cfg(feature = "clouds")]
+use super::clouds::open as open_cloud;
+
+#[cfg(not(feature = "clouds"))]
+fn open_cloud(_: Cloud, _: &str, _: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
+    Err(BucketError::Config(
+        "--bucket.url: this program was built without the feature `clouds`, as for a demo, and knows only file://"
+            .into(),
+    ))
+}

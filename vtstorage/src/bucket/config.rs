@@ -1,0 +1,106 @@
+//! Flags of the bucket.
+
+use super::error::BucketError;
+use common::config::{ByteSize, Period};
+use std::path::PathBuf;
+
+const CACHE_SIZE: ByteSize = ByteSize::mib(512);
+const TIMEOUT: Period = Period::from_secs(20);
+const MAX_REQUESTS: u64 = 20_000;
+const PRICE_OF_READS: f64 = 0.4;
+const PRICE_OF_WRITES: f64 = 5.0;
+
+/// Where old days lie, and what reading them may take.
+#[derive(Clone, Debug, clap::Args)]
+pub struct BucketConfig {
+    /// The bucket for old days: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///FOLDER` for a
+    /// folder that all storage nodes share. The prefix is optional
+    #[arg(long = "bucket.url", value_name = "URL")]
+    pub bucket_url: Option<String>,
+
+    /// Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
+    #[arg(long = "bucket.endpoint", value_name = "URL")]
+    pub bucket_endpoint: Option<String>,
+
+    /// Region of an S3 bucket. Without it: `AWS_REGION`, or else us-east-1
+    #[arg(long = "bucket.region", value_name = "REGION")]
+    pub bucket_region: Option<String>,
+
+    /// Folder with the credentials of the bucket, as Kubernetes mounts a Secret: a file for each value, with a name such as
+    /// `AWS_ACCESS_KEY_ID`. Without it, credentials come from the environment, or from the identity of the pod or machine
+    #[arg(long = "bucket.secretsDir", value_name = "PATH")]
+    pub bucket_secrets_dir: Option<PathBuf>,
+
+    /// Memory for what was read from the bucket, and for what is read ahead
+    #[arg(long = "bucket.cacheSize", default_value_t = CACHE_SIZE)]
+    pub bucket_cache_size: ByteSize,
+
+    /// Time limit of a request to the bucket, with its retries. A request gets as much again for each 8 MiB that it carries
+    #[arg(long = "bucket.timeout", default_value_t = TIMEOUT)]
+    pub bucket_timeout: Period,
+
+    /// Maximum number of requests to the bucket that one node makes for one query. A query that needs more fails. A request reads
+    /// up to about 100,000 spans. 0: no limit
+    #[arg(long = "bucket.maxRequestsPerQuery", default_value_t = MAX_REQUESTS, value_name = "REQUESTS")]
+    pub bucket_max_requests_per_query: u64,
+
+    /// What a million reads from the bucket cost, in any currency. For metrics and logs
+    #[arg(long = "bucket.pricePerMillionReads", default_value_t = PRICE_OF_READS, value_name = "PRICE")]
+    pub bucket_price_per_million_reads: f64,
+
+    /// What a million writes to the bucket, or listings of it, cost. For metrics
+    #[arg(long = "bucket.pricePerMillionWrites", default_value_t = PRICE_OF_WRITES, value_name = "PRICE")]
+    pub bucket_price_per_million_writes: f64,
+}
+
+impl Default for BucketConfig {
+    fn default() -> Self {
+        Self {
+            bucket_url: None,
+            bucket_endpoint: None,
+            bucket_region: None,
+            bucket_secrets_dir: None,
+            bucket_cache_size: CACHE_SIZE,
+            bucket_timeout: TIMEOUT,
+            bucket_max_requests_per_query: MAX_REQUESTS,
+            bucket_price_per_million_reads: PRICE_OF_READS,
+            bucket_price_per_million_writes: PRICE_OF_WRITES,
+        }
+    }
+}
+
+impl BucketConfig {
+    /// An empty one is none, as templates leave it.
+    pub(super) fn url(&self) -> Option<&str> {
+        self.bucket_url.as_deref().filter(|url| !url.is_empty())
+    }
+
+    /// Fails on flags that contradict each other, or would be of no effect.
+    pub(super) fn check(&self) -> Result<(), BucketError> {
+        let fail = |why: String| Err(BucketError::Config(why));
+        let is_cloud = self.url().is_some_and(|url| !url.starts_with("file:"));
+        let of_clouds = [
+            ("endpoint", self.bucket_endpoint.is_some()),
+            ("secretsDir", self.bucket_secrets_dir.is_some()),
+        ];
+        if let Some((flag, _)) = of_clouds.iter().find(|(_, is_set)| *is_set && !is_cloud) {
+            return fail(format!(
+                "--bucket.{flag} needs a --bucket.url with s3://, gs:// or az://"
+            ));
+        }
+        if self.bucket_region.is_some() && !self.url().is_some_and(|url| url.starts_with("s3:")) {
+            return fail("--bucket.region needs a --bucket.url with s3://".into());
+        }
+        if self.bucket_timeout.is_zero() {
+            return fail("--bucket.timeout must be more than 0".into());
+        }
+        let prices = [
+            ("Reads", self.bucket_price_per_million_reads),
+            ("Writes", self.bucket_price_per_million_writes),
+        ];
+        match prices.iter().find(|(_, price)| !price.is_finite() || *price < 0.0) {
+            Some((of, price)) => fail(format!("--bucket.pricePerMillion{of} must be 0 or more, got {price}")),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The folders of days: the record of their runs, by which a bucket can be read without its cluster, and deleting. Queries never
+//! list a folder.
+
+use super::Bucket;
+use super::client::AT_ONCE;
+use super::error::BucketError;
+use super::format::{Run, day_from_bytes, day_to_bytes};
+use super::paths::{self, Writer};
+use bytes::Bytes;
+use common::cluster::SlotSet;
+use common::date::Date;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+impl Bucket {
+    /// Records that a day consists of these runs, and deletes all else that the owner has written of it up to the writer's
+    /// generation. Later generations stay, so who acts on old news deletes nothing that is needed. Gives the number of deleted
+    /// objects. It can be repeated.
+    ///
+    /// # Errors
+    /// When the bucket fails, or lacks something of the runs: then nothing is deleted.
+    pub async fn settle(&self, writer: &Writer, day: u32, runs: &[Run]) -> Result<usize, BucketError> {
+        let folder = paths::folder(&writer.owner, day)?;
+        let mut needed = self.objects_of(day, runs).await?;
+        let listed: BTreeSet<String> = self.client.objects(&folder).await?.into_iter().collect();
+        if let Some(lost) = needed.difference(&listed).find(|name| name.starts_with(&folder)) {
+            return Err(BucketError::Missing(lost.clone()));
+        }
+        // All who settle a generation write the same, under the same name.
+        let record = format!("{folder}/{}-{:016x}.{}", writer.generation, 0, paths::DAY);
+        self.client.put(&record, day_to_bytes(runs)?.into()).await?;
+        needed.insert(record);
+        self.sweep(
+            &folder,
+            listed.difference(&needed).cloned().collect(),
+            writer.generation,
+        )
+        .await
+    }
+
+    /// Deletes all that an owner has written of a day.
+    ///
+    /// # Errors
+    /// When the bucket fails. What is left is deleted by the next call.
+    pub async fn delete_day(&self, owner: &str, day: u32) -> Result<(), BucketError> {
+        let folder = paths::folder(owner, day)?;
+        let listed = self.client.objects(&folder).await?.into_iter();
+        // Records first: nobody is to adopt half a day.
+        let (records, rest) = listed.partition(|name| paths::parse(name).is_some_and(|(_, kind)| kind == paths::DAY));
+        self.sweep(&folder, records, u64::MAX).await?;
+        self.sweep(&folder, rest, u64::MAX).await.map(drop)
+    }
+
+    /// The days that an owner has anything of, ascending.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub async fn days(&self, owner: &str) -> Result<Vec<u32>, BucketError> {
+        let folders = self.client.folders(paths::checked(owner)?).await?;
+        let dates = folders.iter().filter_map(|name| name.parse::<Date>().ok());
+        let days: BTreeSet<u32> = dates.map(|date| date.0).collect();
+        Ok(days.into_iter().collect())
+    }
+
+    /// Those who have anything in the bucket.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub async fn owners(&self) -> Result<Vec<String>, BucketError> {
+        self.client.folders("").await
+    }
+
+    /// The runs that an owner has settled last, with their slots, by day.
+    ///
+    /// # Errors
+    /// When the bucket fails, or a record or a manifest is damaged.
+    pub async fn adopt(&self, owner: &str) -> Result<Vec<(Run, SlotSet)>, BucketError> {
+        let mut all = Vec::new();
+        for day in self.days(owner).await? {
+            let listed = self.client.objects(&paths::folder(owner, day)?).await?;
+            let parsed = listed.iter().filter_map(|name| Some((paths::parse(name)?, name)));
+            // Without a record, the day was never more than an attempt.
+            let Some((_, record)) = parsed.filter(|((_, kind), _)| *kind == paths::DAY).max() else {
+                continue;
+            };
+            for run in day_from_bytes(record, &self.client.get(record, 0).await?)? {
+                let slots = self.client.manifest(&run).await?.slots;
+                all.push((run, slots));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Stores a few bytes under a name of the caller's, in the place of those that it had.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub async fn put_note(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        self.client.put(name, bytes).await
+    }
+
+    /// What [`Self::put_note`] has stored, if anything.
+    ///
+    /// # Errors
+    /// When the bucket fails.
+    pub async fn note(&self, name: &str) -> Result<Option<Bytes>, BucketError> {
+        match self.client.get(name, 0).await {
+            Err(BucketError::Missing(_)) => Ok(None),
+            outcome => outcome.map(Some),
+        }
+    }
+
+    /// The names of all that the runs of a day consist of.
+    async fn objects_of(&self, day: u32, runs: &[Run]) -> Result<BTreeSet<String>, BucketError> {
+        let mut names = BTreeSet::new();
+        for run in runs {
+            if run.day != day {
+                return Err(BucketError::Config(format!(
+                    "{:?} is no run of {}",
+                    run.manifest,
+                    Date(day)
+                )));
+            }
+            let objects = self.client.manifest(run).await?.objects;
+            names.extend(objects.into_iter().map(|object| object.name));
+            names.insert(run.manifest.clone());
+        }
+        Ok(names)
+    }
+
+    /// Deletes those of some objects of a folder that were written up to a generation.
+    async fn sweep(&self, folder: &str, mut names: Vec<String>, up_to: u64) -> Result<usize, BucketError> {
+        names.retain(|name| is_up_to(name, up_to));
+        let (count, client) = (names.len(), self.client.clone());
+        let deletions = stream::iter(names).map(move |name| {
+            let client = client.clone();
+            async move { client.delete(name).await }
+        });
+        deletions.buffer_unordered(AT_ONCE).boxed().try_collect::<()>().await?;
+        if let Some(path) = self.client.on_disk(folder) {
+            let removed = self.client.blocking(move || remove_unfinished(&path, up_to)).await?;
+            removed.map_err(|error| BucketError::Request {
+                verb: "delete",
+                name: folder.to_owned(),
+                why: error.to_string(),
+            })?;
+        }
+        Ok(count)
+    }
+}
+
+fn is_up_to(name: &str, up_to: u64) -> bool {
+    paths::parse(name).is_some_and(|(generation, _)| generation <= up_to)
+}
+
+/// In a file system, a writer that was killed leaves `NAME#1`, which no listing shows. And a folder outlives its last file.
+fn remove_unfinished(folder: &Path, up_to: u64) -> std::io::Result<()> {
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    for entry in entries {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.split_once('#').is_some_and(|(name, _)| is_up_to(name, up_to)) {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    // Fails unless it is empty.
+    let _ = std::fs::remove_dir(folder);
+    Ok(())
+}

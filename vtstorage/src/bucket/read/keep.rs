@@ -1,0 +1,83 @@
+//! What a node keeps of the bucket follows the runs that there are.
+
+use super::bill::Bill;
+use super::caches::Caches;
+use crate::bucket::Bucket;
+use crate::bucket::error::BucketError;
+use crate::bucket::format::Run;
+use crate::engine::error::StorageError;
+use common::ids::TenantId;
+use futures::stream::{self, StreamExt as _};
+use metrics::{describe_gauge, gauge};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Runs whose indexes are fetched at a time.
+const FETCHING: usize = 8;
+
+impl Bucket {
+    /// Takes all that this node has of other runs out of its memory and off its disk: its step of an erasure. It needs no bucket.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn forget_all_but(&self, runs: &[Run]) -> Result<(), BucketError> {
+        if self.reader.caches().has_seen_others_than(runs) {
+            // Decoded pages cannot be found by their run. Freed when the lock is not held.
+            let empty = Arc::new(Caches::new(self.reader.cache_bytes));
+            let old = std::mem::replace(&mut *self.reader.caches.lock(), empty);
+            self.client.blocking(move || drop(old)).await?;
+        }
+        let (copies, runs) = (self.copies.clone(), runs.to_vec());
+        self.client.blocking(move || copies.remove_all_but(&runs)).await?
+    }
+
+    /// As [`Self::forget_all_but`] for `all`. Then it has the disk hold the indexes of `own` and of no others. Queries of other runs
+    /// take two more requests for each.
+    ///
+    /// # Errors
+    /// When the disk or the bucket fails. What can be fetched is fetched all the same.
+    pub async fn keep(&self, all: &[Run], own: &[Run]) -> Result<(), BucketError> {
+        describe_gauge!(
+            "vt_bucket_cache_bytes",
+            "Memory that holds what was read from the bucket"
+        );
+        describe_gauge!(
+            "vt_bucket_index_bytes",
+            "Copies of indexes of the bucket on this node's disk"
+        );
+        self.forget_all_but(all).await?;
+        gauge!("vt_bucket_cache_bytes").set(self.reader.caches().bytes() as f64);
+        let (copies, runs) = (self.copies.clone(), own.to_vec());
+        let make_room = move || copies.remove_all_but(&runs).and_then(|()| copies.make_room_for(&runs));
+        self.client.blocking(make_room).await??;
+        let fetches: Vec<_> = own.iter().map(|run| self.clone().copy(run.clone())).collect();
+        let outcomes: Vec<_> = stream::iter(fetches).buffer_unordered(FETCHING).boxed().collect().await;
+        gauge!("vt_bucket_index_bytes").set(outcomes.iter().flatten().sum::<u64>() as f64);
+        outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
+    }
+
+    async fn copy(self, run: Run) -> Result<u64, BucketError> {
+        let (client, copy) = (self.client.clone(), self.copies.of(&run));
+        let fetch = async move { copy.complete(&client, &run).await };
+        let fetched = self.client.threads().spawn(fetch).await;
+        fetched.map_err(|_| StorageError::Closed)?
+    }
+
+    /// How many spans each tenant has in a run.
+    ///
+    /// # Errors
+    /// When its manifest cannot be read.
+    pub async fn tenants(&self, run: &Run) -> Result<BTreeMap<TenantId, u64>, BucketError> {
+        let bill = Arc::new(Bill::new(self.reader.tariff, TenantId::default()));
+        let open = self
+            .open_runs(std::slice::from_ref(run), &self.reader.caches(), &bill)
+            .await?;
+        let mut spans = BTreeMap::new();
+        for object in open.iter().flat_map(|run| &run.objects) {
+            for (tenant, rows) in object.entry.blocks.iter().flat_map(|block| &block.tenants) {
+                *spans.entry(*tenant).or_default() += u64::from(*rows);
+            }
+        }
+        Ok(spans)
+    }
+}

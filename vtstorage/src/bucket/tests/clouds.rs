@@ -1,0 +1,210 @@
+//! The clients of the clouds against a server of the test. Each has made-up credentials and that server's address: without
+//! credentials it would ask the machine's cloud for some.
+
+use super::flags::{config, refusal};
+use super::server::{self, Fault, Server};
+use super::*;
+use common::query::{CatalogueQuery, Column, Filter, Order, Predicate, Shape, TextMatch};
+
+const S3_KEYS: &[(&str, &str)] = &[("AWS_ACCESS_KEY_ID", "made-up\n"), ("AWS_SECRET_ACCESS_KEY", "made up")];
+
+struct Cloud {
+    world: World,
+    server: Server,
+    flags: Vec<String>,
+}
+
+impl Cloud {
+    async fn new(url: &str, secrets: &[(&str, &str)]) -> Self {
+        let (world, (server, address)) = (World::new(), server::start().await);
+        std::fs::create_dir_all(world.path("secrets/..data")).unwrap();
+        for (name, value) in secrets {
+            std::fs::write(world.path("secrets").join(name), value).unwrap();
+        }
+        let flags = vec![
+            format!("--bucket.url={url}"),
+            format!("--bucket.endpoint={address}"),
+            format!("--bucket.secretsDir={}", world.path("secrets").display()),
+        ];
+        Self { world, server, flags }
+    }
+
+    async fn s3() -> Self {
+        Self::new("s3://traces/of/vt", S3_KEYS).await
+    }
+
+    fn flags(&self) -> Vec<&str> {
+        self.flags.iter().map(String::as_str).collect()
+    }
+
+    fn open(&self, more: &[&str]) -> Bucket {
+        self.world.open(&config(&[&self.flags()[..], more].concat()))
+    }
+
+    /// So many days up to today in the bucket, of 40 spans each, with their indexes on the disk.
+    async fn days(&self, days: u32) -> Vec<Run> {
+        let (bucket, mut runs) = (self.open(&[]), Vec::new());
+        let spans = (0..days).flat_map(|ago| spans_on(TODAY - ago, u64::from(ago) * 40, 40));
+        self.world.store(TenantId(0), "shop", spans).await;
+        for ago in 0..days {
+            runs.push(self.world.write(&bucket, TODAY - ago, 1).await);
+        }
+        bucket.keep(&runs, &runs).await.unwrap();
+        self.requests();
+        runs
+    }
+
+    /// Since the last call.
+    fn requests(&self) -> usize {
+        std::mem::take(&mut self.server.lock().requests)
+    }
+}
+
+fn search(number: &str) -> Plan {
+    Plan {
+        filter: Filter::Test(
+            Column::span("number"),
+            Predicate::Text(TextMatch::Equals(number.into())),
+        ),
+        shape: Shape::Search {
+            limit: 20,
+            order: Order::Newest,
+        },
+        ..all_spans()
+    }
+}
+
+#[tokio::test]
+async fn ninety_days_take_few_requests() {
+    let cloud = Cloud::s3().await;
+    let (runs, world) = (cloud.days(90).await, &cloud.world);
+    let bucket = cloud.open(&[]);
+    for (trace, spans, requests) in [(0, 4, 1), (899, 4, 1), (899, 4, 0), (900, 0, 0)] {
+        assert_eq!(world.count(&bucket, &runs, by_id(trace)).await.unwrap(), spans);
+        assert_eq!(cloud.requests(), requests, "trace {trace}");
+    }
+    for question in [CatalogueQuery::Services, CatalogueQuery::AttributeNames] {
+        let plan = Plan::catalogue(TenantId(0), question);
+        assert_ne!(
+            world.ask(&bucket, &runs, plan.clone()).await.unwrap(),
+            Answer::empty_for(&plan)
+        );
+    }
+    assert_eq!(cloud.requests(), 0);
+
+    // A block for each day, and none twice: not even where the cache has room for none.
+    let uncached = cloud.open(&["--bucket.cacheSize=0"]);
+    assert_eq!(world.count(&uncached, &runs, all_spans()).await.unwrap(), 3_600);
+    assert_eq!(cloud.requests(), 90);
+    let bucket = cloud.open(&[]);
+    assert_eq!(world.count(&bucket, &runs, all_spans()).await.unwrap(), 3_600);
+    assert_eq!(world.count(&bucket, &runs, search("1234")).await.unwrap(), 4);
+    assert_eq!(cloud.requests(), 90);
+
+    let limited = cloud.open(&["--bucket.maxRequestsPerQuery=50", "--bucket.pricePerMillionReads=1000"]);
+    let refused = world.count(&limited, &runs, all_spans()).await.unwrap_err();
+    assert!(
+        matches!(&refused, QueryError::Invalid(why) if why.contains("50 requests to the bucket, which cost 0.0500"))
+    );
+    assert!(cloud.requests() <= 50);
+
+    // A node without copies of the indexes gives the same answer.
+    let bucket = cloud.open(&[]);
+    bucket.keep(&runs, &[]).await.unwrap();
+    assert_eq!(world.count(&bucket, &runs, by_id(450)).await.unwrap(), 4);
+}
+
+#[tokio::test]
+async fn a_bucket_that_fails_gives_errors_and_then_answers_again() {
+    let cloud = Cloud::s3().await;
+    let (runs, world) = (cloud.days(2).await, &cloud.world);
+    let (patient, hasty) = (cloud.open(&[]), cloud.open(&["--bucket.timeout=50ms"]));
+    for (bucket, fault, text) in [
+        (&patient, Fault::Forbidden, "cannot read"),
+        (&patient, Fault::Short, "in the bucket"),
+        (&hasty, Fault::Busy(usize::MAX), "cannot read"),
+        (&hasty, Fault::Silent, "cannot read"),
+    ] {
+        cloud.server.lock().fault = fault;
+        for plan in [by_id(3), all_spans(), search("5")] {
+            let error = world.count(bucket, &runs[..1], plan).await.unwrap_err();
+            let is_told = |why: &str| why.contains(text) && !why.contains("operator");
+            assert!(
+                matches!(&error, QueryError::Storage(why) if is_told(why)),
+                "{fault:?}: {error}"
+            );
+        }
+        assert_eq!(
+            world.count(bucket, &runs, by_id(999)).await.unwrap(),
+            0,
+            "it needs no request"
+        );
+    }
+    let unwritten = hasty.write(&world.engine, TODAY, Extent::all(SLOTS), &writer(2)).await;
+    assert!(unwritten.unwrap_err().to_string().contains("--bucket.timeout"));
+    cloud.server.lock().fault = Fault::Busy(1);
+    assert_eq!(world.count(&patient, &runs, all_spans()).await.unwrap(), 80);
+    cloud.server.lock().objects.clear();
+    let lost = world.count(&cloud.open(&[]), &runs, all_spans()).await.unwrap_err();
+    assert!(lost.to_string().contains("has no object"), "{lost}");
+}
+
+#[tokio::test]
+async fn days_in_s3_are_settled_adopted_and_deleted_under_the_prefix() {
+    let cloud = Cloud::s3().await;
+    let (runs, bucket) = (cloud.days(2).await, cloud.open(&["--bucket.region=north-7"]));
+    cloud.world.write(&bucket, TODAY, 1).await;
+    assert_eq!(bucket.settle(&writer(1), TODAY, &runs[..1]).await.unwrap(), 2);
+    assert_eq!(bucket.owners().await.unwrap(), [OWNER]);
+    assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY - 1, TODAY]);
+    assert_eq!(bucket.adopt(OWNER).await.unwrap()[0].0, runs[0]);
+    assert_eq!(bucket.note("note").await.unwrap(), None);
+    bucket.delete_day(OWNER, TODAY).await.unwrap();
+    let served = cloud.server.lock();
+    let manifest = format!("traces/of/vt/{}", runs[1].manifest);
+    assert!(served.objects.len() == 2 && served.objects.contains_key(&manifest));
+    assert!(served.authorization.contains("Credential=made-up/") && served.authorization.contains("/north-7/s3/"));
+}
+
+#[tokio::test]
+async fn gcs_and_azure_are_written_and_read() {
+    let key = "{\n\"private_key\": \"\", \"private_key_id\": \"\", \"client_email\": \"\", \"disable_oauth\": true\n}";
+    let azure = [
+        ("AZURE_STORAGE_ACCOUNT_NAME", "madeup"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "bWFkZSB1cA=="),
+    ];
+    for (url, secrets) in [
+        ("gs://traces", &[("GOOGLE_SERVICE_ACCOUNT_KEY", key)][..]),
+        ("az://traces/", &azure[..]),
+    ] {
+        let cloud = Cloud::new(url, secrets).await;
+        let runs = cloud.days(1).await;
+        assert_eq!(cloud.world.count(&cloud.open(&[]), &runs, by_id(3)).await.unwrap(), 4);
+        let served = cloud.server.lock();
+        assert!(
+            served.objects.contains_key(&format!("traces/{}", runs[0].manifest)),
+            "{url}"
+        );
+        assert_eq!(
+            served.authorization.starts_with("SharedKey madeup:"),
+            url.starts_with("az")
+        );
+    }
+}
+
+#[tokio::test]
+async fn secrets_that_are_of_no_use_are_refused_without_a_request() {
+    let with = |more| [S3_KEYS, &[more]].concat();
+    for (secrets, text) in [
+        (S3_KEYS[..1].to_vec(), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
+        (
+            with(("AWS_SESION_TOKEN", "token")),
+            "\"AWS_SESION_TOKEN\", which is no setting",
+        ),
+        (with(("AWS_SESSION_TOKEN", "two\nlines")), "one line"),
+    ] {
+        let cloud = Cloud::new("s3://traces", &secrets).await;
+        assert!(refusal(&cloud.flags()).contains(text), "{}", refusal(&cloud.flags()));
+        assert_eq!(cloud.requests(), 0);
+    }
+}
