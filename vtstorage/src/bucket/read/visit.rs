@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use xxhash_rust::xxh3::Xxh3;
@@ -33,6 +34,9 @@ const LOOK: Duration = Duration::from_millis(50);
 
 /// To read a block costs a request: the index is asked for all but very many traces.
 const TRACES_PER_BLOCK: usize = 4_096;
+
+/// The one that it goes through, and one in which it looks something up.
+const BLOCKS_PER_THREAD: usize = 2;
 
 /// A piece that is here or under way.
 type Download = Shared<BoxFuture<'static, Result<Bytes, BucketError>>>;
@@ -61,7 +65,29 @@ struct Blocks {
     /// Not needed yet
     ahead: HashMap<BlockId, (Download, OwnedSemaphorePermit)>,
     /// Needed lately, the latest last
-    used: VecDeque<(BlockId, Download)>,
+    used: VecDeque<UsedBlock>,
+}
+
+struct UsedBlock {
+    id: BlockId,
+    download: Download,
+    by: ThreadId,
+}
+
+impl Blocks {
+    /// A thread lets go of its own blocks, so that a fast one does not take away what a slow one still reads.
+    fn note_use(&mut self, id: BlockId, download: Download, threads: usize) {
+        let by = std::thread::current().id();
+        if self.used.iter().filter(|used| used.by == by).count() >= BLOCKS_PER_THREAD {
+            let oldest = self.used.iter().position(|used| used.by == by);
+            self.used.remove(oldest.unwrap_or_default());
+        }
+        self.used.push_back(UsedBlock { id, download, by });
+        // Threads come and go.
+        if self.used.len() > BLOCKS_PER_THREAD * (threads + 1) {
+            self.used.pop_front();
+        }
+    }
 }
 
 impl Visit {
@@ -260,16 +286,12 @@ impl Visit {
     fn block(&self, id: BlockId) -> Result<Bytes, StorageError> {
         let (object, block) = self.find(id)?;
         let mut held = self.blocks.lock();
-        let place = held.used.iter().position(|(used, _)| *used == id);
+        let place = held.used.iter().position(|used| used.id == id);
         let download = match place.and_then(|place| held.used.remove(place)) {
-            Some((_, download)) => download,
+            Some(used) => used.download,
             None => self.begin(&mut held, object, id, block)?,
         };
-        held.used.push_back((id, download.clone()));
-        // Each thread works on one block at a time.
-        if held.used.len() > self.threads + 2 {
-            held.used.pop_front();
-        }
+        held.note_use(id, download.clone(), self.threads);
         drop(held);
         if place.is_none() {
             hold(block.chunks.bytes as usize, "reading the bucket")?;
@@ -294,7 +316,7 @@ impl Visit {
             .after(self.rank(object, id, block), was_ahead, held.ahead.len());
         for rank in next {
             let (object, block) = self.find(rank.1)?;
-            let is_held = held.ahead.contains_key(&rank.1) || held.used.iter().any(|(used, _)| *used == rank.1);
+            let is_held = held.ahead.contains_key(&rank.1) || held.used.iter().any(|used| used.id == rank.1);
             if !is_held && !self.caches.downloads.has(&object.key_of(block.chunks)) {
                 let kib = u32::try_from(block.chunks.bytes >> 10).unwrap_or(u32::MAX);
                 let Ok(room) = self.room_ahead.clone().try_acquire_many_owned(kib) else {

@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::bucket::format::{Manifest, day_from_bytes, day_to_bytes};
+use crate::bucket::write::Upload;
+use crate::engine::batch::{DecodeLimits, SpanBatch};
+use crate::engine::block::{BlockOptions, encode};
 use crate::engine::store::testing::flip;
 use crate::golden;
 use crate::leaf::Leaf;
@@ -164,6 +167,50 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
     assert!(matches!(of_other, Err(BucketError::Missing(_))));
     let of_kept = bucket.digest(&new[0], Arc::default(), |tenant| tenant == TenantId(5));
     assert_eq!(of_kept.await.unwrap(), of_rest);
+}
+
+/// A run of two objects of three blocks each, whose indexes have two pages. Each trace is one span, numbered from 0.
+async fn run_of_two_objects(bucket: &Bucket, per_object: u64) -> Run {
+    let options = BlockOptions {
+        max_rows: per_object.div_ceil(3) as u32,
+        ..BlockOptions::default()
+    };
+    let run = bucket.work(move |work| {
+        let mut upload = Upload::new(work, writer(1), TODAY);
+        for first in [0, per_object] {
+            let otlp = message("shop", spans(first, per_object, 1));
+            let batch = SpanBatch::decode(TenantId(0), EPOCH, otlp, DecodeLimits::default())?;
+            for block in encode(&[batch.into()], &options)? {
+                upload.object.add(block)?;
+            }
+            upload.end_object()?;
+        }
+        upload.finish(SLOTS, SlotSet::all(SLOTS))
+    });
+    run.await.unwrap()
+}
+
+#[tokio::test]
+async fn only_the_objects_that_an_erasure_touches_are_replaced() {
+    let world = World::new();
+    let bucket = world.folder();
+    let old = run_of_two_objects(&bucket, 1_200).await;
+    let removal = Removal {
+        lists: vec![ErasureList::of_traces(TenantId(0), [trace_id(2_000)]).into()],
+        tenants: Vec::new(),
+    };
+    let new = [bucket.rewrite(&old, &removal, &writer(2)).await.unwrap().unwrap()];
+    let before = bucket.client.manifest(&old).await.unwrap().objects;
+    let after = bucket.client.manifest(&new[0]).await.unwrap().objects;
+    assert_eq!(before[0], after[0]);
+    assert_eq!((after[1].blocks.len(), after[1].traces.len()), (3, 2));
+    assert_eq!(bucket.settle(&writer(2), TODAY, &new).await.unwrap(), 2);
+
+    let all = Plan::traces_by_id(TenantId(0), (0..2_400).map(trace_id).collect());
+    assert_eq!(world.count(&bucket, &new, all).await.unwrap(), 2_399);
+    assert_eq!(world.count(&bucket, &new, by_id(2_000)).await.unwrap(), 0);
+    let digests = bucket.digest(&new[0], Arc::default(), |_| true).await.unwrap();
+    assert_eq!(digests.values().map(|digest| digest.spans).sum::<u64>(), 2_399);
 }
 
 #[tokio::test]
