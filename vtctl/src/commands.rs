@@ -4,6 +4,7 @@ use super::connection::ConnectionConfig;
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
+use super::retention::RetentionArguments;
 use super::usage::UsageArguments;
 use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -207,6 +208,16 @@ pub(crate) enum Command {
     ///   vtctl usage key --where service=shop --addr vtselect:10471
     #[command(verbatim_doc_comment)]
     Usage(Box<UsageArguments>),
+    /// Keep what matters of old days, and thin the rest: show, try and set rules, or undo a day
+    ///
+    /// --addr names a vtselect or a vtsingle. How long days are kept at all is set by `vtctl settings`.
+    ///
+    ///   vtctl retention --addr vtselect:10471
+    ///   vtctl retention try keep.toml --addr vtselect:10471
+    ///   vtctl retention set keep.toml --addr vtselect:10471 --yes
+    ///   vtctl retention undo 2026-12-20 --addr vtselect:10471
+    #[command(verbatim_doc_comment)]
+    Retention(RetentionArguments),
     /// Try a file of rules for --mask.config before it is switched on
     Mask {
         #[command(subcommand)]

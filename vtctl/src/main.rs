@@ -11,6 +11,7 @@ mod export;
 mod flags;
 mod mask;
 mod order;
+mod retention;
 mod snapshots;
 mod table;
 mod usage;
@@ -45,6 +46,8 @@ enum Failed {
     Export(#[from] export::ExportError),
     #[error(transparent)]
     Usage(#[from] usage::UsageError),
+    #[error(transparent)]
+    Retention(#[from] retention::RetentionError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
     NotSure(String),
     /// Said after what was done is shown
@@ -97,6 +100,16 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
                 out,
             };
             return Ok(erasing.run(&asked).await?);
+        }
+        Request::Retention(asked) => {
+            let retaining = retention::Retaining {
+                caller,
+                addrs,
+                yes: arguments.yes,
+                json: arguments.json,
+                out,
+            };
+            return Ok(retaining.run(&asked).await?);
         }
         Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted).await?)?,
         Request::Usage(asked) => {

@@ -4,6 +4,7 @@ use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, Transf
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
+use super::retention::RetentionArguments;
 use super::snapshots::SnapshotOrder;
 use super::usage::UsageArguments;
 use clap_complete::Shell;
@@ -31,6 +32,8 @@ pub(crate) enum Request {
     Erase(Box<EraseArguments>),
     /// The same
     Export(ExportArguments),
+    /// The same
+    Retention(RetentionArguments),
     /// Of a vtselect or a vtsingle
     Usage(Box<UsageArguments>),
     /// Asks no node
@@ -105,6 +108,7 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Snapshot { action } => snapshot(action, unnamed),
         Command::Erase(asked) => Request::Erase(asked.clone()),
         Command::Export(wanted) => Request::Export(wanted.clone()),
+        Command::Retention(asked) => Request::Retention(asked.clone()),
         Command::Usage(asked) => Request::Usage(asked.clone()),
         Command::Mask { action } => Request::Mask(action.clone()),
         Command::Get { path } => Request::Get(path.clone()),

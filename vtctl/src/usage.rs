@@ -197,14 +197,14 @@ impl Report {
     }
 }
 
-fn text_of(rows: &[Vec<String>]) -> String {
+pub(crate) fn text_of(rows: &[Vec<String>]) -> String {
     let mut out = String::new();
     render_rows(&mut out, rows, "");
     out
 }
 
 /// In the units of prices: a GB has 10⁹ bytes.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
     match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
         Some((name, unit)) => format!("{:.1}{name}", bytes as f64 / unit),
@@ -212,7 +212,7 @@ fn size(bytes: u64) -> String {
     }
 }
 
-fn money(amount: f64) -> String {
+pub(crate) fn money(amount: f64) -> String {
     match amount > 0.0 && amount < 0.005 {
         true => "<0.01".to_owned(),
         false => format!("{amount:.2}"),

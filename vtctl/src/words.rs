@@ -56,6 +56,10 @@ const WORDS: &[(&str, &str)] = &[
         "has_majority",
         "more than half of the voters can be reached. Otherwise nothing can be changed, and the rest is as old as as_of says",
     ),
+    (
+        "old_days",
+        "how many days are thinned by keep rules, or in the bucket. `vtctl retention` lists them, with what they cost",
+    ),
     ("as_of", "when the information about other nodes was last up to date"),
     (
         "note",

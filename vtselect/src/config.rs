@@ -80,6 +80,14 @@ pub struct SelectConfig {
     #[arg(long = PRICE_FLAG, value_name = "NUMBER")]
     pub usage_gigabyte_price: Option<GigabytePrice>,
 
+    /// The same in the bucket of --bucket.url, such as 0.023. With it, the days that lie there are also shown as money
+    #[arg(long = "usage.bucketGigabytePrice", value_name = "NUMBER")]
+    pub usage_bucket_gigabyte_price: Option<GigabytePrice>,
+
+    /// About how many spans of a day `vtctl retention try` reads. Of a larger day its numbers are estimates
+    #[arg(long = "retention.trialSpans", default_value = "3000000", value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1_000..))]
+    pub retention_trial_spans: u64,
+
     /// The currency of --usage.gigabytePrice, as it is shown
     #[arg(long = "usage.currency", default_value = "USD", value_name = "TEXT")]
     pub usage_currency: String,
@@ -147,6 +155,8 @@ impl Default for SelectConfig {
             jaeger_max_clock_skew_adjust: Period::default(),
             http_disable_cors: false,
             usage_gigabyte_price: None,
+            usage_bucket_gigabyte_price: None,
+            retention_trial_spans: 3_000_000,
             usage_currency: "USD".to_owned(),
             mcp_disable: false,
             memory_of_others: 0,

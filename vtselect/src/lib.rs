@@ -15,6 +15,7 @@ mod mcp;
 pub mod node;
 mod prometheus;
 pub mod query;
+mod retention;
 mod router;
 pub mod tempo;
 mod ui;
@@ -23,5 +24,6 @@ mod zipkin;
 
 pub use config::SelectConfig;
 pub use erase::Erasers;
+pub use query::Keepers;
 pub use router::{QueryApis, REQUIRED_RIGHTS, http_router, query_apis};
 pub use ui::{HOME, Program, Storage, UiConfig};

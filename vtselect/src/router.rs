@@ -3,12 +3,13 @@
 use crate::SelectConfig;
 use crate::erase::{self, EraseApi, Erasers};
 use crate::export;
-use crate::http::count_bodies;
+use crate::http::{count_bodies, mark_estimated};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
 use crate::prometheus::{self, PrometheusApi};
-use crate::query::QueryRunner;
+use crate::query::{Keepers, QueryRunner};
+use crate::retention::{self, RetentionApi};
 use crate::tempo::{self, StreamingQuerier, TempoApi};
 use crate::ui::{Program, UiApi};
 use crate::usage::UsageApi;
@@ -37,6 +38,7 @@ pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
     ("/jaeger", Need::Right(Right::Select)),
     ("/select/ui/status", Need::Right(Right::Admin)),
     (erase::BASE, Need::Right(Right::Erase)),
+    (retention::BASE, Need::Right(Right::Admin)),
     ("/ui", Need::Nothing),
     ("/select/vmui", Need::Nothing),
     ("/select/ui/session", Need::Nothing),
@@ -115,6 +117,18 @@ impl QueryApis {
         }
     }
 
+    /// The same with the calls about keep rules.
+    pub fn with_keep_rules(self, keepers: Keepers) -> Self {
+        let keepers = Arc::new(keepers);
+        self.runner.use_keepers(keepers.clone());
+        let calls = RetentionApi::new(&self.config, self.runner.clone(), keepers).router();
+        let calls = answering(Router::new().nest(retention::BASE, calls), &self.runner);
+        Self {
+            http: self.http.merge(calls),
+            ..self
+        }
+    }
+
     /// The same with the web interface. To be called within a runtime.
     ///
     /// # Errors
@@ -176,9 +190,10 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     answering(router, &runner).merge(operators)
 }
 
-/// Counts requests and the memory of their bodies, and compresses answers where the client asks for it.
+/// Counts requests and the memory of their bodies, marks estimates, and compresses answers where the client asks for it.
 fn answering(router: Router, runner: &QueryRunner) -> Router {
     router
+        .layer(from_fn(mark_estimated))
         .layer(from_fn_with_state(runner.body_memory().clone(), count_bodies))
         .layer(from_fn(count_requests))
         .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))

@@ -19,11 +19,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use vtinsert::{Intake, Receiver, TimeWindow};
-use vtselect::{Erasers, Program, QueryApis, Storage};
+use vtselect::{Erasers, Keepers, Program, QueryApis, Storage};
 use vtstorage::cluster::cluster_of;
 use vtstorage::engine::error::StorageError;
 use vtstorage::node::snapshots::{Kind, Snapshots, restore, snapshot_router};
-use vtstorage::node::{INTERNAL_REQUIRED_RIGHTS, NodeEraser, SingleSettings, follow_disk, internal_router};
+use vtstorage::node::{INTERNAL_REQUIRED_RIGHTS, NamedBucket, NodeBucket, NodeEraser, NodeKeeper, SingleSettings, follow_disk, internal_router};
 use vtstorage::{Engine, StorageConfig};
 
 /// Why the process ended otherwise than by a signal.
@@ -51,6 +51,7 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let masks = config.mask.masks().map_err(SetupError::Io)?;
     let mut front = Front::prepare(&config, flags, metrics).await?;
     let path = &config.storage.storage_data_path;
+    let bucket = NamedBucket::open(&config.old_days, path).map_err(SetupError::Io)?;
     refuse_part_of_cluster(path).await?;
     if let Some(from) = &config.snapshots.storage_restore_from {
         restore(path, from, Kind::Single).await.map_err(SetupError::Io)?;
@@ -70,7 +71,12 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let snapshots = Arc::new(Snapshots::new(path, engine.clone(), None));
     let eraser = NodeEraser::alone(engine.clone(), snapshots.clone()).await?;
     let erasing = tokio::spawn(eraser.clone().follow());
+    let keeper = NodeKeeper::alone(engine.clone());
+    let thinning = tokio::spawn(keeper.clone().follow());
+    let bucket = NodeBucket::alone(bucket, engine.clone(), keeper.clone()).map_err(SetupError::Io)?;
+    let moving = tokio::spawn(bucket.clone().follow());
     let operators = internal_router(engine.clone())
+        .merge(bucket.router())
         .merge(settings.router())
         .merge(tenants.router())
         .merge(snapshot_router(snapshots));
@@ -90,10 +96,11 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
         figures: Box::new(move || store.figures()),
     };
     let program = Program::of(&front.service, storage);
-    let queries = vtselect::query_apis(&config.select, engine.clone(), pool, front.quotas.clone())
+    let queries = vtselect::query_apis(&config.select, bucket, pool, front.quotas.clone())
         .with_prices()
         .map_err(SetupError::Io)?
         .with_erasure(Erasers::Here(eraser))
+        .with_keep_rules(Keepers::here(keeper.clone()))
         .with_page(program)
         .map_err(SetupError::Io)?;
     queries.write_metrics(None).map_err(SetupError::Io)?;
@@ -116,6 +123,8 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     waiting.abort();
     watching.abort();
     erasing.abort();
+    thinning.abort();
+    moving.abort();
     let closed = engine.shutdown().await;
     // A store that cannot be written cannot be closed either: the first reason is the one to tell.
     ended?;
@@ -202,6 +211,7 @@ fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> Intake {
         engine.general_first_day(),
         listed.get(tenant),
     )
+    .closed_before(engine.keeping().closed_before())
 }
 
 /// A part of a cluster's spans is no store: what is stored to it here the cluster would delete, and the other way round.

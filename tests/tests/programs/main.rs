@@ -11,6 +11,7 @@ mod cluster_tls;
 mod erasure;
 mod genai;
 mod isolation;
+mod keep_rules;
 mod little_memory;
 mod load_generator;
 mod masking;

@@ -6,6 +6,7 @@ mod config;
 pub use config::{SelectNodeConfig, command};
 
 use crate::erase::Erasers;
+use crate::query::Keepers;
 use crate::query::cluster::ClusterSource;
 use crate::router::{REQUIRED_RIGHTS, query_apis};
 use crate::ui::{HOME, Program, Storage};
@@ -40,6 +41,7 @@ pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metri
     let apis = query_apis(&config.select, source, Arc::new(pool), tenants.map(Quotas::new))
         .with_prices()?
         .with_erasure(Erasers::Cluster(node.view()))
+        .with_keep_rules(Keepers::of_cluster(node.view()))
         .with_page(Program::of(&node.service, Storage::Cluster(node.view())))?;
     apis.write_metrics(Some(node.view()))?;
     apis.serve_jaeger(&mut node.service, config.http.tls.server(None)?)

@@ -6,6 +6,7 @@ mod admission;
 pub mod cluster;
 pub mod differences;
 mod failure;
+mod keepers;
 mod language;
 mod messages;
 mod partial;
@@ -17,6 +18,8 @@ pub mod windows;
 
 pub use admission::Turn;
 pub(crate) use failure::{Failure, FailureForm, PlainText};
+pub(crate) use keepers::KeeperReport;
+pub use keepers::Keepers;
 pub use language::Language;
 pub(crate) use messages::ending_with_zeros;
 use partial::asked_for_partial;

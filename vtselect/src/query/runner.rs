@@ -1,13 +1,14 @@
 //! The gate of all queries: it gives each request its limits and its turn.
 
 use super::admission::{Admission, Turn};
+use super::keepers::Keepers;
 use super::messages::WithMessages;
 use super::{AllowPartial, AnswerKind, Failure, FailureForm, GigabytePrice, QuerySession, asked_for_partial};
 use crate::SelectConfig;
 use crate::genai::Prices;
-use crate::http::Params;
+use crate::http::{Params, tell_of_weights};
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
-use common::ids::TenantId;
+use common::ids::{TenantId, TraceId};
 use common::process::{is_memory_nearly_full, memory_beside};
 use common::query::{Answer, Plan};
 use common::reload::Reloaded;
@@ -33,6 +34,7 @@ pub struct QueryRunner {
     gigabyte_price: Option<GigabytePrice>,
     quotas: Option<Arc<Quotas>>,
     prices: OnceLock<Reloaded<Prices>>,
+    keepers: OnceLock<Arc<Keepers>>,
 }
 
 /// What a client asks.
@@ -98,6 +100,7 @@ impl QueryRunner {
             gigabyte_price: config.usage_gigabyte_price,
             quotas: None,
             prices: OnceLock::new(),
+            keepers: OnceLock::new(),
         }
     }
 
@@ -114,6 +117,16 @@ impl QueryRunner {
     /// The prices of models as they are now.
     pub fn prices(&self) -> Arc<Prices> {
         self.prices.get().map_or_else(Arc::default, Reloaded::load_full)
+    }
+
+    /// Has these stores asked why a trace is missing. They are given once: later calls change nothing.
+    pub fn use_keepers(&self, keepers: Arc<Keepers>) {
+        let _ = self.keepers.set(keepers);
+    }
+
+    /// See [`Keepers::why_missing`].
+    pub async fn why_missing(&self, trace: TraceId) -> Option<String> {
+        self.keepers.get()?.why_missing(trace).await
     }
 
     /// The limits of tenants, if there are any.
@@ -185,6 +198,7 @@ impl QueryRunner {
     fn listed(&self, tenant: TenantId, timeout: Duration, asked: QueryRequest) -> QuerySession {
         let context = QueryContext::sharing(timeout, usize::MAX, self.memory.clone());
         context.allow_partial(self.allow_partial.allows(asked.kind, asked.partial));
+        tell_of_weights(context.weight());
         let QueryRequest { by, text, .. } = asked;
         QuerySession {
             source: self.source.clone(),
@@ -195,6 +209,7 @@ impl QueryRunner {
             context,
             slow: self.slow,
             prices: self.prices(),
+            keepers: self.keepers.get().cloned(),
             turn: None,
             is_answered: AtomicBool::new(false),
         }

@@ -2,9 +2,10 @@
 //! answered, and it is logged if it was slow.
 
 use super::admission::Turn;
+use super::keepers::Keepers;
 use crate::genai::Prices;
 use common::contract::{AnswerStream, CancelOnDrop, QueryContext, QueryError, SpanSource, collect};
-use common::ids::TenantId;
+use common::ids::{TenantId, TraceId};
 use common::query::{Answer, Plan, ScanStats};
 use common::running::AtWork;
 use common::schedule::WorkPool;
@@ -26,6 +27,7 @@ pub struct QuerySession {
     /// It is logged if it takes longer; never where this is zero
     pub(super) slow: Duration,
     pub(super) prices: Arc<Prices>,
+    pub(super) keepers: Option<Arc<Keepers>>,
     pub(super) turn: Option<Turn>,
     pub(super) is_answered: AtomicBool,
 }
@@ -77,6 +79,11 @@ impl QuerySession {
     /// The prices of models when the request began. All of its plans compute with them.
     pub fn prices(&self) -> Arc<Prices> {
         self.prices.clone()
+    }
+
+    /// See [`Keepers::why_missing`].
+    pub async fn why_missing(&self, trace: TraceId) -> Option<String> {
+        self.keepers.as_ref()?.why_missing(trace).await
     }
 
     /// Whether what was answered so far leaves something out that could not be reached.

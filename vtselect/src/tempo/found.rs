@@ -8,17 +8,23 @@ use super::session::TempoSession;
 use super::traceql::ast::Query;
 use crate::query::{Failure, PlainText, QuerySession};
 use common::ids::TenantId;
-use common::query::traces::{SummariesQuery, TraceSummary};
+use common::query::traces::{Stage, SummariesQuery, TraceSummary};
 use common::query::{Answer, Filter, Plan, Shape};
 use common::tenancy::OtherTenants;
 use common::time::TimeRange;
 use std::sync::Arc;
 
+/// The filter and the stages of a search that a store can answer by itself.
+pub(crate) fn conditions(text: &str) -> Result<(Filter, Vec<Stage>), Failure<PlainText>> {
+    let search = traceql(text).and_then(|query| Ok(Search::new(&query)?));
+    let search = search.map_err(ApiError::in_form::<PlainText>)?;
+    Ok((search.filter, search.stages))
+}
+
 /// The condition on single spans that `text` is.
 pub(crate) fn span_filter(text: &str) -> Result<Filter, Failure<PlainText>> {
-    let search = traceql(text).and_then(|query| Ok(Search::new(&query)?));
-    match search.map_err(ApiError::in_form)? {
-        search if search.stages.is_empty() => Ok(search.filter),
+    match conditions(text)? {
+        (filter, stages) if stages.is_empty() => Ok(filter),
         _ => Err(Failure::bad_request(
             "expected one condition on single spans, such as { status = error }, and none on whole traces",
         )),

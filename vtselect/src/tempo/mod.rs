@@ -31,7 +31,7 @@ use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 
-pub(crate) use found::{found, span_filter, summaries};
+pub(crate) use found::{conditions, found, span_filter, summaries};
 pub(crate) use streaming::StreamingQuerier;
 
 /// The path below which the API lies.

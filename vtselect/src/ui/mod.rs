@@ -11,6 +11,7 @@ mod files;
 mod growth;
 mod index;
 mod links;
+mod missing;
 mod modules;
 mod outline;
 mod page;
@@ -131,6 +132,7 @@ impl UiApi {
             .route("/conversation", get(conversation::conversation))
             .route("/explain", post(outline::explain))
             .route("/message", get(conversation::message))
+            .route("/missing", get(missing::missing))
             .route("/outline", get(outline::outline))
             .route("/session", get(session::ways).post(session::begin).delete(session::end))
             .route("/session/{provider}", get(session::to_provider))

@@ -53,7 +53,12 @@ pub(crate) async fn trace(
     let form = Form::new(&api, params::boolean(&call.params, "raw")?);
     let found = found(&api, &call, Plan::traces_by_id(call.tenant()?, vec![id]), form).await?;
     match (found.traces.is_empty(), found.partial) {
-        (true, false) => return Err(ApiError::trace_not_found_by(id)),
+        (true, false) => {
+            return Err(match api.runner.why_missing(id).await {
+                Some(why) => ApiError::not_found(format!("trace not found: {why}")),
+                None => ApiError::trace_not_found_by(id),
+            });
+        }
         (true, true) => return Err(ApiError::trace_not_reached()),
         (false, _) => {}
     }

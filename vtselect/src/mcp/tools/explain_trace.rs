@@ -73,8 +73,10 @@ pub(super) fn trace_id(inquiry: &Inquiry) -> Result<TraceId, Refusal> {
 }
 
 pub(super) fn not_stored(inquiry: &Inquiry, id: TraceId) -> Refusal {
+    let thinned = inquiry.wait(inquiry.session.why_missing(id));
+    let thinned = thinned.map(|why| format!(" And {why}.")).unwrap_or_default();
     let refusal = Refusal::new(format!(
-        "Tenant {} has no trace {id}. It may be another tenant's, not sampled, not sent yet, or older than what is kept.",
+        "Tenant {} has no trace {id}. It may be another tenant's, not sampled, not sent yet, or older than what is kept.{thinned}",
         inquiry.tenant
     ));
     refusal.next(&find_traces::TOOL, &json!({}))

@@ -35,7 +35,7 @@ pub(in super::super) async fn trace(
                 StatusCode::BAD_GATEWAY,
                 "trace not found: some storage nodes cannot be reached",
             )),
-            false => Ok(StatusCode::NOT_FOUND.into_response()),
+            false => Ok(not_found(&api, &id).await),
         };
     };
     let form = match call.wants_protobuf {
@@ -47,6 +47,16 @@ pub(in super::super) async fn trace(
         _ => Ok(format!("{{\"batches\":{}}}", spans_json(&trace.spans)?).into_bytes()),
     });
     Ok(mark_partial(response.await?, partial))
+}
+
+/// Without a body, as Tempo's, unless there is something to say. Grafana shows it.
+async fn not_found(api: &TempoApi, id: &str) -> Response {
+    if let Ok(id) = id.trim().parse()
+        && let Some(why) = api.runner.why_missing(id).await
+    {
+        return ApiError::not_found(format!("trace not found: {why}")).into_response();
+    }
+    StatusCode::NOT_FOUND.into_response()
 }
 
 /// `GET /api/v2/traces/{id}?q=`: `tempopb.TraceByIDResponse`. A trace that is not there is an empty one. Grafana always allows that

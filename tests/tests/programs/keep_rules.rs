@@ -1,0 +1,349 @@
+//! Keep rules as an operator meets them, by `vtctl retention`: what a trial foretells is what thinning leaves, mistakes stop an order,
+//! and an undo brings all back.
+
+use crate::{flag, sha256};
+use common::date::Date;
+use common::ids::TraceId;
+use common::span::weight::is_in_sample;
+use common::time::{NANOS_PER_DAY, UnixNanos};
+use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
+use prost::Message as _;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tests::cluster::Layout;
+use tests::load::{attribute, mix, request_of};
+use tests::process::{Client, Finished, Options, PATIENCE, Server};
+use tests::vtctl::{vtctl, vtctl_json};
+
+const JSON: &str = "application/json";
+const RETENTION: &str = "--retentionPeriod=30d";
+const TRACES: u64 = 1_500;
+const SPANS: u64 = 4;
+const RULES: &str = r#"
+keep = [
+  { name = "errors", traceql = "{ name = `order` } >> { status = error }" },
+  { name = "gold", logsql = '"span_attr:user.tier":=gold' },
+]
+rest = { full = "2d", one_in = 3 }
+"#;
+
+fn id_of(trace: u64) -> TraceId {
+    TraceId((u128::from(mix(1, trace)) << 64 | u128::from(trace)).to_be_bytes())
+}
+
+fn has_failed(trace: u64) -> bool {
+    trace.is_multiple_of(10)
+}
+
+fn is_gold(trace: u64) -> bool {
+    trace.is_multiple_of(25)
+}
+
+fn is_kept(trace: u64) -> bool {
+    has_failed(trace) || is_gold(trace) || is_in_sample(&id_of(trace), 3)
+}
+
+/// Traces all over a day that is due. Those that have failed take most of the bytes, so that these do not go with the spans.
+fn request(day: u32) -> Vec<u8> {
+    let span = |(trace, number): (u64, u64)| {
+        let start = u64::from(day) * NANOS_PER_DAY + trace * (NANOS_PER_DAY / TRACES) + number * 5_000_000_000;
+        let random = |part| format!("{:016x}", mix(trace * SPANS + number, part));
+        let failed = number == SPANS - 1 && has_failed(trace);
+        let text = (0..if failed { 60 } else { 3 }).map(random).collect();
+        let tier = if number == 1 && is_gold(trace) { "gold" } else { "plain" };
+        Span {
+            trace_id: id_of(trace).0.into(),
+            span_id: (number + 1).to_be_bytes().into(),
+            parent_span_id: if number == 0 {
+                Vec::new()
+            } else {
+                number.to_be_bytes().into()
+            },
+            name: if number == 0 { "order" } else { "step" }.to_owned(),
+            start_time_unix_nano: start,
+            end_time_unix_nano: start + 1_000,
+            attributes: vec![
+                attribute("text", Any::StringValue(text)),
+                attribute("user.tier", Any::StringValue(tier.to_owned())),
+            ],
+            status: failed.then(|| Status {
+                code: 2,
+                ..Status::default()
+            }),
+            ..Span::default()
+        }
+    };
+    let spans = (0..TRACES).flat_map(|trace| (0..SPANS).map(move |number| (trace, number)));
+    request_of("shop", spans.map(span).collect()).encode_to_vec()
+}
+
+fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + 2 * PATIENCE;
+    loop {
+        if let Some(found) = found() {
+            return found;
+        }
+        assert!(Instant::now() < deadline, "waited in vain until {what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Stores a day, and gives its date.
+fn fill(insert: &Client, stores: &[&Server]) -> String {
+    let day = UnixNanos::now().day() - 5;
+    let body = request(day);
+    until("the spans are taken", || {
+        (insert.try_post("/v1/traces", "application/x-protobuf", &body) == Some(200)).then_some(())
+    });
+    for store in stores {
+        assert_eq!(store.post("/internal/force_flush", "text/plain", b"").0, 200);
+    }
+    Date(day).to_string()
+}
+
+struct Desk<'a> {
+    select: &'a Server,
+    addr: String,
+    folder: &'a TempDir,
+}
+
+impl<'a> Desk<'a> {
+    fn new(select: &'a Server, folder: &'a TempDir) -> Self {
+        let addr = select.http_addr().to_string();
+        Self { select, addr, folder }
+    }
+
+    fn file(&self, text: &str) -> String {
+        let path = self.folder.path().join("keep.toml");
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    }
+
+    fn run(&self, words: &[&str]) -> Finished {
+        vtctl(&[&["retention", "--addr", &self.addr], words].concat(), &[])
+    }
+
+    fn json(&self, words: &[&str]) -> Value {
+        vtctl_json(&[&["retention", "--addr", &self.addr], words].concat())
+    }
+
+    fn refused(&self, words: &[&str], said: &[&str]) {
+        let done = self.run(words);
+        let all = format!("{}{}", done.stdout, done.stderr);
+        assert!(
+            !done.status.success() && said.iter().all(|part| all.contains(part)),
+            "{done:?}"
+        );
+    }
+
+    /// The row of the only day, once it is kept like that with so many spans.
+    fn day(&self, kept: &str, spans: u64) -> Value {
+        until(&format!("the day is {kept}"), || {
+            let day = self.select.get_json("/select/retention")["days"][0].clone();
+            (day["kept"] == kept && day["spans"] == spans).then_some(day)
+        })
+    }
+
+    fn stored_bytes(&self) -> f64 {
+        self.select.get_json("/select/usage?by=tenant")["total"]["bytes"]
+            .as_f64()
+            .unwrap()
+    }
+}
+
+fn traces(holds: impl Fn(u64) -> bool) -> u64 {
+    (0..TRACES).filter(|trace| holds(*trace)).count() as u64
+}
+
+fn try_set_and_undo(desk: &Desk<'_>, day: &str) {
+    desk.day("whole", TRACES * SPANS);
+    let file = desk.file(RULES);
+    let trial = desk.json(&["try", &file]);
+    let outcome = &trial["outcome"];
+    assert_eq!((&trial["warnings"], &outcome["day"]), (&json!([]), &json!(day)));
+    for (figures, traces) in [
+        (&outcome["rules"][0], traces(has_failed)),
+        (&outcome["rules"][1], traces(is_gold)),
+        (
+            &outcome["by_rules"],
+            traces(|trace| has_failed(trace) || is_gold(trace)),
+        ),
+        (&outcome["kept"], traces(is_kept)),
+        (&outcome["saved"], TRACES - traces(is_kept)),
+    ] {
+        assert_eq!(
+            [&figures["traces"], &figures["spans"]],
+            [traces, traces * SPANS],
+            "{trial}"
+        );
+    }
+
+    desk.refused(
+        &["set", &file],
+        &["rule errors", &format!("{day} is old enough"), "--yes"],
+    );
+    assert_eq!(desk.json(&[])["rules"], Value::Null);
+    // A cluster takes rules once its members have said what they understand.
+    until("the rules are set", || {
+        desk.run(&["set", &file, "--yes"]).status.success().then_some(())
+    });
+    assert_eq!(desk.run(&["rules"]).stdout, RULES);
+    let thinned = desk.day("thinned", traces(is_kept) * SPANS);
+    assert!(
+        thinned["undo_until"].is_u64() && thinned["spans_before"] == TRACES * SPANS,
+        "{thinned}"
+    );
+    let (foretold, stored) = (outcome["kept"]["bytes"].as_f64().unwrap(), desk.stored_bytes());
+    assert!(
+        (foretold / stored - 1.0).abs() < 0.05,
+        "{foretold} were foretold, {stored} are stored"
+    );
+    assert!(desk.run(&[]).stdout.contains("can be undone until"));
+
+    let gone = id_of((0..TRACES).find(|trace| !is_kept(*trace)).unwrap());
+    for path in ["jaeger/api/traces/", "tempo/api/traces/", "ui/missing?trace_id="] {
+        let said = || desk.select.get(&format!("/select/{path}{gone}")).1;
+        until("thinning is named", || {
+            said().contains(&format!("of {day} or earlier, thinning")).then_some(())
+        });
+    }
+    desk.refused(&["try", &file, "--day", day], &["is thinned"]);
+    desk.refused(&["confirm", day], &["deleted for good", "--yes"]);
+    desk.refused(&["undo", "2020-01-01"], &["was not thinned"]);
+    desk.json(&["undo", day]);
+    assert_eq!(desk.day("whole", TRACES * SPANS)["note"], "thinning was undone");
+}
+
+fn audited(log: &Path) -> Vec<Value> {
+    let lines = std::fs::read_to_string(log).unwrap();
+    let lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let is_order = |line: &Value| line["event"]["action"].as_str().unwrap().starts_with("retention");
+    lines
+        .filter(|line| is_order(line) && line["event"]["outcome"] == "success")
+        .collect()
+}
+
+#[test]
+fn a_single_node_keeps_what_a_trial_has_said() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("audit.jsonl");
+    let options = Options::default().flag(RETENTION).flag("--usage.gigabytePrice=2");
+    let server = options.flag(flag("audit.log", &log)).start();
+    let (desk, day) = (Desk::new(&server, &folder), fill(&server, &[&server]));
+    try_set_and_undo(&desk, &day);
+
+    desk.json(&["redo", &day, "--yes"]);
+    desk.day("thinned", traces(is_kept) * SPANS);
+    desk.json(&["confirm", &day, "--yes"]);
+    let total = until("the whole edition is gone", || {
+        let total = desk.json(&[])["total"].clone();
+        (total["disk_bytes"].as_f64() == Some(desk.stored_bytes())).then_some(total)
+    });
+    let bytes = total["disk_bytes"].as_f64().unwrap();
+    assert!(
+        (total["monthly_cost"].as_f64().unwrap() / (bytes * 2e-9) - 1.0).abs() < 1e-6,
+        "{total}"
+    );
+    desk.refused(&["undo", &day], &["time to undo it is over"]);
+    desk.json(&["off", "--yes"]);
+    desk.refused(&["rules"], &["no keep rules"]);
+
+    let lines = until("all orders are logged", || {
+        Some(audited(&log)).filter(|lines| lines.len() >= 5)
+    });
+    let actions: Vec<&Value> = lines.iter().map(|line| &line["event"]["action"]).collect();
+    assert_eq!(
+        actions,
+        [
+            "retention-set",
+            "retention-undo",
+            "retention-redo",
+            "retention-confirm",
+            "retention-off"
+        ]
+    );
+    assert_eq!(
+        (&lines[0]["vt"]["rules_sha256"], &lines[1]["vt"]["day"]),
+        (&json!(sha256(RULES)), &json!(day))
+    );
+}
+
+#[test]
+fn a_cluster_keeps_what_a_trial_has_said() {
+    let (mut layout, folder) = (Layout::default(), tempfile::tempdir().unwrap());
+    layout.storage = 2;
+    layout.storage_flags.push(RETENTION.to_owned());
+    let cluster = layout.start();
+    cluster.wait_in_sync();
+    let day = fill(&cluster.insert[0], &cluster.storage.iter().collect::<Vec<_>>());
+    try_set_and_undo(&Desk::new(&cluster.select[0], &folder), &day);
+}
+
+#[test]
+fn mistakes_set_no_rules_and_a_large_day_is_estimated() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = Options::default()
+        .flag(RETENTION)
+        .flag("--retention.trialSpans=2000")
+        .start();
+    let desk = Desk::new(&server, &folder);
+    assert!(
+        desk.run(&["try", &desk.file(RULES)])
+            .stdout
+            .contains("tried on nothing")
+    );
+    fill(&server, &[&server]);
+
+    let outcome = desk.json(&["try", &desk.file(RULES)])["outcome"].clone();
+    assert!(
+        outcome["spans_read"].as_u64().unwrap() < TRACES * SPANS / 2,
+        "{outcome}"
+    );
+    let errors = outcome["rules"][0]["traces"].as_u64().unwrap();
+    assert!(
+        errors.abs_diff(traces(has_failed)) <= traces(has_failed) / 10,
+        "{outcome}"
+    );
+
+    let misspelt = desk.file(&RULES.replace("user.tier", "user.teir"));
+    desk.refused(
+        &["set", &misspelt, "--yes"],
+        &["\"gold\" finds no trace", "there is \"user.tier\"", "--force"],
+    );
+    desk.refused(
+        &["set", &desk.file(&RULES.replace("= 3", "= 0")), "--yes"],
+        &["deletes every trace"],
+    );
+    desk.refused(
+        &["set", &desk.file(""), "--yes", "--force"],
+        &["keep.toml: the file is empty"],
+    );
+    desk.refused(
+        &["try", &desk.file(&RULES.replace(">>", ">>>"))],
+        &["keep.toml: line 3: rule \"errors\""],
+    );
+    let body = json!({ "rules": RULES }).to_string();
+    assert_eq!(server.post("/select/retention/set", JSON, body.as_bytes()).0, 401);
+    assert_eq!(
+        server
+            .order("/select/retention/set?dry_run=true", JSON, body.as_bytes())
+            .0,
+        400
+    );
+    assert_eq!(
+        server.with_headers(&[("AccountID", "5")]).get("/select/retention").0,
+        403
+    );
+    assert_eq!(desk.json(&[])["rules"], Value::Null);
+
+    desk.json(&[
+        "set",
+        &desk.file(&RULES.replace("user.tier", "user.teir")),
+        "--yes",
+        "--force",
+    ]);
+    assert_eq!(desk.json(&[])["rules"]["names"], json!(["errors", "gold"]));
+}

@@ -1,0 +1,123 @@
+//! What in rules may be a mistake that costs traces. Pure.
+
+use common::cluster::{KeepRule, KeepRules};
+use common::ids::TenantId;
+use common::query::{AttrLevel, Column};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// So many tenants are named in one sentence.
+const NAMED: usize = 5;
+/// Comparing two keys takes the product of their lengths.
+const LONGEST_KEY: usize = 200;
+const SIMILAR: f64 = 0.7;
+
+/// The keys of stored attributes, with their levels.
+pub(super) type Keys = BTreeSet<(AttrLevel, Arc<str>)>;
+
+/// What can be said without a look at spans. `tenants` are those that have some.
+pub(super) fn of_rules(rules: &KeepRules, tenants: &BTreeSet<TenantId>) -> Vec<String> {
+    let mut doubts = Vec::new();
+    if rules.one_in == 0 {
+        doubts.push(
+            "one_in = 0 does not switch thinning off: it deletes every trace that no rule finds, and counts and rates of thinned days \
+             are then those of the kept traces alone"
+                .to_owned(),
+        );
+    }
+    let has_none = |tenant: &&TenantId| !rules.keep.iter().any(|rule| rule.is_for(**tenant));
+    let bare: Vec<String> = tenants.iter().filter(has_none).map(TenantId::to_string).collect();
+    if rules.keep.is_empty() {
+        doubts.push("there is no rule: errors and slow traces are thinned like all others".to_owned());
+    } else if !bare.is_empty() {
+        let more = if bare.len() > NAMED { " and others" } else { "" };
+        doubts.push(format!(
+            "no rule is for tenant {}{more}, so all of its traces are thinned. A rule with traceql = \"{{}}\" keeps a tenant whole",
+            bare.get(..NAMED).unwrap_or(&bare).join(", ")
+        ));
+    }
+    doubts
+}
+
+/// Of each attribute that a rule reads and no span has. One without a level is there if any level has it.
+pub(super) fn of_attributes(rule: &KeepRule, stored: &Keys) -> Vec<String> {
+    let mut read: BTreeMap<Arc<str>, BTreeSet<AttrLevel>> = BTreeMap::new();
+    if let Ok(mut plan) = rule.search() {
+        plan.each_column_mut(&mut |column| {
+            if let Column::Attr { level, key } = column {
+                read.entry(key.clone()).or_default().insert(*level);
+            }
+        });
+    }
+    // A key with dots may lie inside of a map.
+    let is_within = |key: &str, known: &str| {
+        key.strip_prefix(known)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
+    read.retain(|key, levels| {
+        !stored
+            .iter()
+            .any(|(level, known)| levels.contains(level) && is_within(key, known))
+    });
+    let doubt = |key: &Arc<str>| {
+        let meant = nearest(key, stored).map(|(level, key)| format!("; there is {key:?} of {}", holders(*level)));
+        let (name, meant) = (&rule.name, meant.unwrap_or_default());
+        format!("rule {name:?} reads the attribute {key:?}, which no stored span has there{meant}")
+    };
+    read.keys().map(doubt).collect()
+}
+
+fn nearest<'k>(key: &str, stored: &'k Keys) -> Option<&'k (AttrLevel, Arc<str>)> {
+    let short = stored
+        .iter()
+        .filter(|(_, known)| known.len().max(key.len()) <= LONGEST_KEY);
+    let rated = short.map(|known| (strsim::normalized_damerau_levenshtein(key, &known.1), known));
+    let (similarity, known) = rated.max_by(|a, b| a.0.total_cmp(&b.0))?;
+    (similarity >= SIMILAR).then_some(known)
+}
+
+fn holders(level: AttrLevel) -> &'static str {
+    match level {
+        AttrLevel::Resource => "resources",
+        AttrLevel::Scope => "scopes",
+        AttrLevel::Span => "spans",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::file::read;
+    use super::*;
+    use crate::genai::Prices;
+
+    fn rules(search: &str, more: &str) -> KeepRules {
+        let text =
+            format!("keep = [{{ name = 'a', traceql = '{search}'{more} }}]\nrest = {{ full = '2d', one_in = 5 }}");
+        read(&text, &Prices::default()).unwrap()
+    }
+
+    #[test]
+    fn attributes_that_no_span_has_are_named_with_what_may_be_meant() {
+        let stored = [
+            (AttrLevel::Span, "user.tier"),
+            (AttrLevel::Resource, "team"),
+            (AttrLevel::Span, "order"),
+        ];
+        let stored: Keys = stored.into_iter().map(|(level, key)| (level, key.into())).collect();
+        let doubts = |search| of_attributes(&rules(search, "").keep[0], &stored).join("\n");
+        assert_eq!(
+            doubts("{ span.user.tier = 1 && .team = 1 } >> { span.order.sum > 5 }"),
+            ""
+        );
+        assert!(doubts("{ status = error || span.user.teir = 1 }").ends_with("there is \"user.tier\" of spans"));
+        assert!(doubts("{ span.team = 1 }").ends_with("there is \"team\" of resources"));
+        assert!(doubts("{} >> { .colour = 1 }").ends_with("\"colour\", which no stored span has there"));
+    }
+
+    #[test]
+    fn a_tenant_without_a_rule_is_named() {
+        let tenants = [TenantId::new(1, 0), TenantId::new(2, 0)].into();
+        assert!(of_rules(&rules("{}", ""), &tenants).is_empty());
+        assert!(of_rules(&rules("{}", ", tenants = ['1']"), &tenants)[0].starts_with("no rule is for tenant 2:0,"));
+    }
+}

@@ -1,0 +1,265 @@
+//! The file of keep rules, in TOML, and the plans that its searches come to. What cannot be meant is refused here; what may be a
+//! mistake is a matter of `doubts`.
+
+use crate::genai::Prices;
+use crate::logsql::ast::Filter as RowFilter;
+use crate::logsql::plan::split;
+use crate::logsql::{ParseContext, parse_typed_query};
+use crate::query::Language;
+use crate::tempo;
+use common::cluster::{KeepRule, KeepRules, RuleTenants};
+use common::config::Period;
+use common::ids::TenantId;
+use common::query::traces::{Stage, SummariesQuery};
+use common::query::{Filter, Order, Plan, Shape};
+use common::span::weight::{self, MAX_WEIGHT, STANDS_FOR};
+use common::tenancy::TenantPattern;
+use common::text::toml_error;
+use common::time::{TimeRange, UnixNanos};
+use serde::Deserialize;
+use toml::Spanned;
+
+const EXAMPLE: &str =
+    "  keep = [{ name = \"errors\", traceql = \"{ status = error }\" }]\n  rest = { full = \"2d\", one_in = 20 }";
+const LONGEST_NAME: usize = 64;
+const DAY_SECONDS: u64 = 86_400;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RulesForm {
+    #[serde(default)]
+    keep: Vec<RuleForm>,
+    rest: Option<RestForm>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RuleForm {
+    name: Spanned<String>,
+    traceql: Option<String>,
+    logsql: Option<String>,
+    tenants: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RestForm {
+    full: Spanned<Period>,
+    one_in: Spanned<i64>,
+}
+
+/// The rules of a file. Searches for costs go by these prices for as long as the rules hold.
+///
+/// # Errors
+/// Says what is wrong, and in which line.
+pub(super) fn read(text: &str, prices: &Prices) -> Result<KeepRules, String> {
+    let form: RulesForm = toml::from_str(text).map_err(|error| toml_error(text, &error))?;
+    let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+    let rest = form.rest.ok_or_else(|| match form.keep.is_empty() {
+        true => {
+            format!("the file is empty. To thin no more days: vtctl retention off. Rules look like this:\n{EXAMPLE}")
+        }
+        false => format!("`rest` is missing, which says what becomes of the other traces:\n{EXAMPLE}"),
+    })?;
+    if form.keep.len() > KeepRules::MOST_RULES {
+        return Err(format!("there can be at most {} rules", KeepRules::MOST_RULES));
+    }
+    let mut keep: Vec<KeepRule> = Vec::new();
+    for rule in &form.keep {
+        let made = match keep.iter().any(|earlier| earlier.name == *rule.name.get_ref()) {
+            true => Err("an earlier rule has the same name".to_owned()),
+            false => rule.made(prices),
+        };
+        let name: String = rule.name.get_ref().chars().take(LONGEST_NAME).collect();
+        keep.push(made.map_err(|why| format!("line {}: rule {name:?}: {why}", line(rule.name.span().start)))?);
+    }
+    let rules = KeepRules {
+        full_days: full_days(*rest.full.get_ref())
+            .map_err(|why| format!("line {}: {why}", line(rest.full.span().start)))?,
+        one_in: one_in(*rest.one_in.get_ref(), &keep)
+            .map_err(|why| format!("line {}: {why}", line(rest.one_in.span().start)))?,
+        keep,
+        text: text.to_owned(),
+    };
+    rules.check()?;
+    Ok(rules)
+}
+
+fn full_days(full: Period) -> Result<u32, String> {
+    let (seconds, least) = (full.as_duration().as_secs(), KeepRules::LEAST_FULL_DAYS);
+    let days = u32::try_from(seconds / DAY_SECONDS).ok();
+    let days = days.filter(|days| *days >= least && seconds.is_multiple_of(DAY_SECONDS));
+    days.ok_or_else(|| {
+        format!("full is {full}, and has to be whole days, at least {least}d: late spans have to arrive first")
+    })
+}
+
+fn one_in(number: i64, keep: &[KeepRule]) -> Result<u32, String> {
+    match u32::try_from(number) {
+        Ok(0) if keep.is_empty() => Err(
+            "one_in = 0 keeps no trace, and there is no rule that does. To delete whole days, set a retention; to thin none: vtctl \
+             retention off"
+                .to_owned(),
+        ),
+        Ok(1) => Err("one_in = 1 keeps every trace. To thin no more days: vtctl retention off".to_owned()),
+        Ok(one_in) if one_in <= MAX_WEIGHT => Ok(one_in),
+        _ => Err(format!("one_in is {number}, and has to be from 2 to {MAX_WEIGHT}, or 0 to keep none")),
+    }
+}
+
+impl RuleForm {
+    fn made(&self, prices: &Prices) -> Result<KeepRule, String> {
+        let name = self.name.get_ref();
+        if name.trim().is_empty() || name.len() > LONGEST_NAME || name.contains(char::is_control) {
+            return Err(format!("a name is one line of 1 to {LONGEST_NAME} bytes"));
+        }
+        let (filter, stages) = self.search()?;
+        if filter == Filter::None {
+            return Err("no span can meet this search".to_owned());
+        }
+        let mut plan = Plan {
+            tenant: TenantId::default(),
+            range: TimeRange::ALL,
+            filter,
+            shape: Shape::Summaries(SummariesQuery {
+                stages,
+                ..SummariesQuery::new(1, Order::Newest, 0, Vec::new())
+            }),
+        };
+        let mut reads_weights = false;
+        plan.each_column_mut(&mut |column| reads_weights |= *column == weight::column());
+        if reads_weights {
+            return Err(format!("spans get {STANDS_FOR} only after the rules have been applied"));
+        }
+        prices.apply(&mut plan);
+        plan.check().map_err(|error| error.to_string())?;
+        KeepRule::new(name.clone(), self.tenants()?, &plan)
+    }
+
+    fn search(&self) -> Result<(Filter, Vec<Stage>), String> {
+        match (&self.traceql, &self.logsql) {
+            (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => Err("the search is empty".to_owned()),
+            (Some(text), None) => tempo::conditions(text).map_err(|error| format!("traceql: {error}")),
+            (None, Some(text)) => Ok((logsql(text).map_err(|why| format!("logsql: {why}"))?, Vec::new())),
+            _ => Err("give one of traceql and logsql".to_owned()),
+        }
+    }
+
+    /// None for all.
+    fn tenants(&self) -> Result<Vec<RuleTenants>, String> {
+        let Some(texts) = &self.tenants else {
+            return Ok(Vec::new());
+        };
+        if texts.is_empty() {
+            return Err("tenants is empty: leave it out for all tenants".to_owned());
+        }
+        let mut named = Vec::new();
+        for text in texts {
+            named.push(
+                match text.parse::<TenantPattern>().map_err(|error| error.to_string())? {
+                    TenantPattern::One(tenant) => Some((tenant.account(), Some(tenant.project()))),
+                    TenantPattern::Account(account) => Some((account, None)),
+                    TenantPattern::All => None,
+                },
+            );
+        }
+        let named = named
+            .into_iter()
+            .map(|of| of.map(|(account, project)| RuleTenants { account, project }));
+        Ok(named.collect::<Option<_>>().unwrap_or_default())
+    }
+}
+
+/// Stores judge by themselves, so all of it has to be a condition that they know.
+fn logsql(text: &str) -> Result<Filter, String> {
+    let context = ParseContext::at(UnixNanos::now().0.cast_signed());
+    let mut query = parse_typed_query(text, &context).map_err(|error| match Language::LogsQl.hint_for(text) {
+        Some(hint) => format!("{error}; {hint}"),
+        None => error.to_string(),
+    })?;
+    query.adapt_to_spans().map_err(|error| error.to_string())?;
+    if !query.pipes.is_empty() {
+        return Err("a rule is a filter without pipes. For conditions on whole traces, use traceql".to_owned());
+    }
+    if has_time(&query.filter) {
+        return Err("a rule holds for every day that is thinned: leave _time out".to_owned());
+    }
+    let parts = split(&query.filter);
+    match parts.residual {
+        None => Ok(parts.pushed),
+        Some(rest) => Err(format!(
+            "storage nodes cannot judge `{rest}` by the fields of a span. Name fields, and use no subquery"
+        )),
+    }
+}
+
+fn has_time(filter: &RowFilter) -> bool {
+    match filter {
+        RowFilter::And(all) | RowFilter::Or(all) => all.iter().any(has_time),
+        RowFilter::Not(filter) => has_time(filter),
+        RowFilter::Time(_) | RowFilter::DayRange(_) | RowFilter::WeekRange(_) => true,
+        RowFilter::Any | RowFilter::Stream(_) | RowFilter::StreamId(_) | RowFilter::Field(..) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REST: &str = "rest = { full = \"2d\", one_in = 20 }\n";
+
+    #[test]
+    fn rules_stand_in_a_list_or_in_tables() {
+        let text = "[[keep]]\nname = 'slow'\ntraceql = '{ traceDuration > 2s }'\ntenants = ['5:*', '6']\n\
+                    [[keep]]\nname = 'all'\nlogsql = 'duration:>1s'\ntenants = ['5:1', '*']\n\
+                    [rest]\nfull = '1w'\none_in = 0";
+        let rules = read(text, &Prices::default()).unwrap();
+        assert_eq!((rules.full_days, rules.one_in), (7, 0));
+        let is_for = |rule: usize, account, project| rules.keep[rule].is_for(TenantId::new(account, project));
+        assert!(is_for(0, 5, 3) && is_for(0, 6, 0) && !is_for(0, 6, 1) && is_for(1, 9, 9));
+        assert_eq!(read(EXAMPLE, &Prices::default()).unwrap().keep.len(), 1);
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_their_line() {
+        let rule = |fields: &str| format!("{REST}keep = [\n  {{ name = 'a', {fields} }},\n]");
+        let rest = |fields: &str| format!("\nrest = {{ {fields} }}");
+        for (text, said) in [
+            (String::new(), "the file is empty"),
+            ("# nothing\n".to_owned(), "vtctl retention off"),
+            (
+                "keep = [{ name = 'a', traceql = '{}' }]".to_owned(),
+                "`rest` is missing",
+            ),
+            (format!("{REST}kep = []"), "unknown field `kep`"),
+            (rest("full = '2d'"), "missing field `one_in`"),
+            (rest("full = '2', one_in = 5"), "such as 7d"),
+            (rest("full = '1d', one_in = 5"), "line 2: full is 1d"),
+            (rest("full = '60h', one_in = 5"), "whole days"),
+            (rest("full = '2d', one_in = 0"), "line 2: one_in = 0 keeps no trace"),
+            (rest("full = '2d', one_in = 1"), "keeps every trace"),
+            (rest("full = '2d', one_in = -5"), "from 2 to"),
+            (rest("full = '2d', one_in = 0.05"), "line 2"),
+            (rule("tenants = ['1']"), "line 3: rule \"a\": give one of"),
+            (rule("traceql = '{}', logsql = '*'"), "give one of"),
+            (rule("traceql = ' '"), "is empty"),
+            (rule("traceql = '{ status = eror }'"), "line 3: rule \"a\": traceql:"),
+            (rule("traceql = 'status_code:=2'"), "looks like LogsQL"),
+            (rule("traceql = '{} | rate()'"), "a search finds traces"),
+            (rule("traceql = '{ span.vt.stands_for > 1 }'"), "only after"),
+            (rule("traceql = '{}', tenants = []"), "leave it out"),
+            (rule("traceql = '{}', tenants = ['shop']"), "bad tenant"),
+            (rule("logsql = '_time:1h name:=x'"), "leave _time out"),
+            (rule("logsql = '* | limit 5'"), "without pipes"),
+            (rule("logsql = 'trace_id:in(* | fields trace_id)'"), "no subquery"),
+            (rule("logsql = 'timeout'"), "line 3"),
+            (
+                rule("logsql = '*' },\n{ name = 'a', logsql = '*'"),
+                "line 4: rule \"a\": an earlier",
+            ),
+        ] {
+            let why = read(&text, &Prices::default()).unwrap_err();
+            assert!(why.contains(said), "{text}: {why}");
+        }
+    }
+}
