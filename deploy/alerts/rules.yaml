@@ -206,6 +206,32 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not carried out an order to erase for an hour"
           runbook: docs/runbooks.md#vterasurestuck
+      - alert: VtThinningStuck
+        # Days wait for a while when rules are new, but then they get fewer.
+        expr: >-
+          min_over_time(vt_thinning_failing[1h]) > 0 and vt_thinning_failing offset 1h > 0
+          or min_over_time(vt_thinning_days_waiting[12h]) > 0 and vt_thinning_days_waiting offset 12h > 0
+          and resets(vt_thinning_days_waiting[12h]) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not thin days that are due: its disk fills faster than planned"
+          runbook: docs/runbooks.md#vtthinningstuck
+      - alert: VtBucketFailing
+        expr: vt_bucket_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot work with the bucket: days do not move, and queries of old days may fail"
+          runbook: docs/runbooks.md#vtbucketfailing
+      - alert: VtBucketBehind
+        # A day that was thinned waits until that can no longer be undone.
+        expr: >-
+          min_over_time(vt_bucket_days_waiting[1d]) > 0 and vt_bucket_days_waiting offset 1d > 0
+          and resets(vt_bucket_days_waiting[1d]) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has days that are due for the bucket, and none has moved for a day"
+          runbook: docs/runbooks.md#vtbucketbehind
       - alert: VtRetentionBlocked
         expr: vt_retention_blocked == 1
         for: 10m

@@ -240,6 +240,41 @@ tests:
           - exp_labels: {severity: warning, job: vt, instance: s2}
             exp_annotations: {summary: "s2 has not carried out an order to erase for an hour", runbook: docs/runbooks.md#vterasurestuck}
 
+  - name: days that are thinned and moved one by one, and days that are not
+    interval: 5m
+    input_series:
+      - {series: 'vt_thinning_days_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
+      - {series: 'vt_thinning_days_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
+      - {series: 'vt_thinning_failing{job="vt",instance="s3"}', values: '0x10 1x20 0x280'}
+      - {series: 'vt_bucket_days_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
+      - {series: 'vt_bucket_days_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
+      - {series: 'vt_bucket_failing{job="vt",instance="s2"}', values: '0x10 1x300'}
+    alert_rule_test:
+      - {eval_time: 90m, alertname: VtThinningStuck}
+      - eval_time: 140m
+        alertname: VtThinningStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s3}
+            exp_annotations: {summary: "s3 does not thin days that are due: its disk fills faster than planned", runbook: docs/runbooks.md#vtthinningstuck}
+      - eval_time: 14h
+        alertname: VtThinningStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations: {summary: "s2 does not thin days that are due: its disk fills faster than planned", runbook: docs/runbooks.md#vtthinningstuck}
+      - {eval_time: 60m, alertname: VtBucketFailing}
+      - eval_time: 80m
+        alertname: VtBucketFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations:
+              {summary: "s2 cannot work with the bucket: days do not move, and queries of old days may fail", runbook: docs/runbooks.md#vtbucketfailing}
+      - {eval_time: 20h, alertname: VtBucketBehind}
+      - eval_time: 25h30m
+        alertname: VtBucketBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vt, instance: s2}
+            exp_annotations: {summary: "s2 has days that are due for the bucket, and none has moved for a day", runbook: docs/runbooks.md#vtbucketbehind}
+
   - name: a disk that had the only copy of some spans, until that is accepted
     interval: 1m
     input_series:

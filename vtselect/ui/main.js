@@ -4,7 +4,7 @@ import { about, services } from './shared/about.js';
 import { onUnknownUser } from './shared/api.js';
 import { base, go, path, watch } from './shared/address.js';
 import { fill, make, style } from './shared/dom.js';
-import { notLoaded, notice } from './shared/notice.js';
+import { estimatesNote, notLoaded, notice } from './shared/notice.js';
 import { renew } from './shared/time.js';
 import { bar } from './frame/bar.js';
 import { modernise } from './frame/old_links.js';
@@ -23,6 +23,7 @@ const PAGES = /** @type {Record<string, string>} */ ({
   services: 'services',
   map: 'map',
   live: 'live',
+  retention: 'retention',
   status: 'status',
   usage: 'usage',
 });
@@ -38,7 +39,14 @@ let close = () => {};
 document.querySelector('base')?.setAttribute('href', base());
 modernise();
 onUnknownUser(async () => (await import('./frame/sign_in.js')).signIn());
-fill(document.body, make('a', { class: 'skip', href: '#main', onclick: skip }, 'To the content'), bar(forever), rangeNote(forever), main);
+fill(
+  document.body,
+  make('a', { class: 'skip', href: '#main', onclick: skip }, 'To the content'),
+  bar(forever),
+  rangeNote(forever),
+  estimatesNote(),
+  main,
+);
 document.addEventListener('click', follow);
 watch(() => void open(), forever);
 void open();
@@ -74,8 +82,8 @@ async function open() {
   }
   if (own === loads) main.dataset.page = folder;
   const { refusal } = await about();
-  // Status takes another right than spans do.
-  if (refusal && folder !== 'status') await refuse(refusal, own);
+  // These take another right than spans do.
+  if (refusal && folder !== 'status' && folder !== 'retention') await refuse(refusal, own);
 }
 
 /** One message in place of a page all of whose parts would be refused. @param {string} refusal @param {number} own The load of the page */

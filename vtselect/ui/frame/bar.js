@@ -17,6 +17,7 @@ const PAGES = /** @type {const} */ ([
 /** In the bar only while they are open. */
 const OF_THE_MENU = /** @type {const} */ ([
   ['usage', 'Usage'],
+  ['retention', 'Retention'],
   ['status', 'Status'],
 ]);
 

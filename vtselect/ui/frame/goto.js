@@ -23,6 +23,7 @@ const PAGES = /** @type {const} */ ([
   ['Map', 'map'],
   ['Live', 'live'],
   ['Usage', 'usage'],
+  ['Retention', 'retention'],
   ['Status', 'status'],
 ]);
 

@@ -71,6 +71,7 @@ function panel(close) {
       { hint: 'y' },
     ),
     make('a', { class: 'choice', href: link('usage'), onclick: close }, 'Usage of the disks'),
+    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('retention'), onclick: close }, 'Retention of days'),
     known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Status of the store'),
     (known?.user || known?.refusal) && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user ?? '' }),
     known?.groups_are_cut && title('Your provider did not send all your groups: you may lack tenants'),

@@ -9,7 +9,7 @@ import { RANGES, between, misread, mistake, range, readRange, renew } from '../s
 const EXAMPLES = 'Type 2h, yesterday, since 14:00, 14:00 - 14:20, or 2026-01-31 14:00 - 15:00.';
 
 /** A trace has its own time, and Live is always now. */
-export const hasRange = () => !/^(trace|compare|conversation|live|status|usage)\b/.test(path());
+export const hasRange = () => !/^(trace|compare|conversation|live|retention|status|usage)\b/.test(path());
 
 /** Says where the address has a time that cannot be shown. @param {AbortSignal} signal */
 export function rangeNote(signal) {

@@ -1,5 +1,6 @@
 // Status: whether the store is well. It changes nothing: orders are given with vtctl.
 
+import { link } from '../shared/address.js';
 import { json } from '../shared/api.js';
 import { fill, icon, make } from '../shared/dom.js';
 import { bytes, count, counted, digits, rate, share } from '../shared/format.js';
@@ -7,10 +8,12 @@ import { Part } from '../shared/part.js';
 import { onClock } from '../shared/settings.js';
 import { table } from '../shared/table.js';
 import { fromMs, when, zone } from '../shared/time.js';
+import { money, size as decimalSize } from '../usage/words.js';
 
 /** @typedef {import('../shared/types.js').Page} Page */
 /** @typedef {import('./types.js').Status} Status */
 /** @typedef {import('./types.js').StoreNode} StoreNode */
+/** @typedef {import('../retention/types.js').Overview} Overview */
 /** @typedef {import('../shared/dom.js').Child} Child */
 
 const EVERY = 10_000;
@@ -20,16 +23,15 @@ export function open(root, { signal }) {
   document.title = 'Status';
   const part = new Part(make('div', {}), signal);
   fill(root, part.element);
-  const read = async (/** @type {AbortSignal} */ stop) => /** @type {Status} */ ((await json('ui/status', {}, { signal: stop })).value);
   /**
    * The server measures from one reading to the next, and for a moment only at the first. Senders pause for longer between their batches.
    * @type {Status['spans_per_second'] | undefined}
    */
   let coming;
   const show = (/** @type {boolean} */ isAfterPause) =>
-    void part.show(read, (status, body) => {
+    void part.show(read, ({ status, days }, body) => {
       if (isAfterPause) coming = status.spans_per_second;
-      draw(body, status, coming);
+      draw(body, status, days, coming);
     });
   show(false);
   onClock(() => show(false), signal);
@@ -37,8 +39,14 @@ export function open(root, { signal }) {
   signal.addEventListener('abort', () => clearInterval(again));
 }
 
-/** @param {HTMLElement} body @param {Status} status @param {number | null | undefined} coming Spans per second, once they are measured */
-function draw(body, status, coming) {
+/** That days cannot be told of takes nothing else away. @param {AbortSignal} signal @returns {Promise<{ status: Status, days: Overview | null }>} */
+async function read(signal) {
+  const [status, days] = await Promise.all([json('ui/status', {}, { signal }), json('retention', {}, { signal }).catch(() => null)]);
+  return { status: status.value, days: days?.value ?? null };
+}
+
+/** @param {HTMLElement} body @param {Status} status @param {Overview | null} days @param {number | null | undefined} coming Spans per second, once they are measured */
+function draw(body, status, days, coming) {
   const rejected = status.rejected.reduce((sum, one) => sum + one.spans, 0);
   fill(
     body,
@@ -48,7 +56,7 @@ function draw(body, status, coming) {
       make('h1', {}, 'Status'),
       make('span', { class: 'second' }, `vt ${status.version}, read at ${when(fromMs(Date.now()))}`),
     ),
-    warnings(status),
+    warnings([...status.warnings, ...(days?.warnings ?? [])]),
     make(
       'dl',
       { class: 'figures' },
@@ -74,6 +82,7 @@ function draw(body, status, coming) {
         status.retention_days === null ? 'ever' : [digits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
         times(status.times),
       ),
+      days?.kinds.some(({ kept }) => kept !== 'whole') && keptAs(days),
       status.bin && bin(status.bin, status.nodes.length > 1),
       status.nodes.length > 1 && copies(status),
     ),
@@ -99,6 +108,13 @@ function bin({ first_day: first, last_day: last, spans, bytes: size, until }, is
   );
 }
 
+/** @param {Overview} days */
+function keptAs({ kinds, total, currency }) {
+  const each = kinds.map(({ kept, days }) => `${count(days)} ${kept === 'bucket' ? 'in the bucket' : kept}`);
+  const cost = total.monthly_cost === null ? '' : `, ${money(total.monthly_cost)} ${currency} a month`;
+  return figure('Days', make('a', { href: link('retention') }, each.join(', ')), decimalSize(total.disk_bytes + total.bucket_bytes) + cost);
+}
+
 /** Of a cluster. @param {Status} status */
 function copies({ copies_to_make: missing, copies_to_move: misplaced }) {
   const left = [missing && `${count(missing)} to make`, misplaced && `${count(misplaced)} to move`];
@@ -113,8 +129,8 @@ function figure(name, value, more) {
   return make('div', {}, make('dt', {}, name), make('dd', { class: 'value' }, value), more && make('dd', { class: 'second small' }, more));
 }
 
-/** @param {Status} status */
-function warnings({ warnings }) {
+/** @param {Status['warnings']} warnings */
+function warnings(warnings) {
   if (warnings.length === 0) return make('p', { class: 'well' }, icon('check'), 'All is well.');
   return make(
     'ul',

@@ -2,6 +2,7 @@
 
 import { change, get, link, watch } from '../shared/address.js';
 import { about } from '../shared/about.js';
+import { json } from '../shared/api.js';
 import { fill, make } from '../shared/dom.js';
 import { duration } from '../shared/format.js';
 import { fromFile } from '../shared/file.js';
@@ -193,18 +194,22 @@ function show(body, trace, partial, source, signal) {
 /** @param {HTMLElement} body @param {string} id @param {() => void} again */
 async function unknown(body, id, again) {
   const { retention_ns: kept } = await about();
+  const reasons = make(
+    'p',
+    {},
+    kept ? `All spans of the last ${duration(kept)} were searched. ` : 'All stored spans were searched. ',
+    'It may still be arriving, was not sampled, or belongs to another tenant.',
+  );
   fill(
     body,
     notice(
       'This trace is not stored',
       make('p', { class: 'server' }, id),
-      make(
-        'p',
-        {},
-        kept ? `All spans of the last ${duration(kept)} were searched. ` : 'All stored spans were searched. ',
-        'It may still be arriving, was not sampled, or belongs to another tenant.',
-      ),
+      reasons,
       make('p', { class: 'row' }, button('Try again', again), make('a', { class: 'button', href: link('') }, 'Explore')),
     ),
   );
+  // The notice stands without it.
+  const thinning = (await json('ui/missing', { trace_id: id }).catch(() => null))?.value.thinning;
+  if (thinning) reasons.after(make('p', {}, `And ${thinning}.`));
 }

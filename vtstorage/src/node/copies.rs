@@ -144,7 +144,26 @@ pub(super) fn warnings(state: &ClusterState) -> Vec<String> {
     of_disks
         .chain(waiting)
         .chain(super::tenants::quota_warnings(&state.tenants))
+        .chain(of_old_days(state))
         .collect()
+}
+
+/// What all nodes know to hold up thinning, or moves to the bucket.
+fn of_old_days(state: &ClusterState) -> impl Iterator<Item = String> {
+    let differs = state.keeping.making.as_ref().and_then(|making| making.differs.as_ref());
+    let differs = differs.map(|why| format!("a day is not thinned: {why} (see VtThinningStuck in docs/runbooks.md)"));
+    let failures = state.bucket.failures.as_ref();
+    let failed = failures.map(|(_, why)| format!("work with the bucket fails: {why} (`vtctl retention` shows more)"));
+    differs.into_iter().chain(failed)
+}
+
+/// How many days are thinned or in the bucket; `None` where there are neither such days nor keep rules.
+pub(super) fn old_days(state: &ClusterState) -> Option<String> {
+    let days = state.keeping.days.range(state.oldest_day..);
+    let thinned = days.filter(|(_, of)| of.is_shown()).count();
+    let moved = state.bucket.days.range(state.oldest_day..).count();
+    let is_any = state.keeping.rules.is_some() || thinned + moved > 0;
+    is_any.then(|| format!("{thinned} thinned, {moved} in the bucket"))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::answers::{Status, error, from_state};
 use super::bin;
-use super::copies::{addr, copies_json, ids, warnings};
+use super::copies::{addr, copies_json, ids, old_days, warnings};
 use super::in_sync::lacks_voters;
 use super::moves::moves_router;
 use super::settings::{all_waiting, differing, settings_json, settings_router};
@@ -119,6 +119,7 @@ async fn overview(State(status): State<Status>) -> Response {
             "waiting": all_waiting(&status, state),
             "oldest_day": state.oldest_day,
             "bin": bin::of_cluster(state, &status.engine),
+            "old_days": old_days(state),
             "left": node.left(),
             "note": note(&status),
             "warnings": warnings(state),

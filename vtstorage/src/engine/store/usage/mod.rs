@@ -10,6 +10,7 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::query_cpu::{CpuAccount, NamedValues};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::{PartitionView, View};
+use crate::engine::store::policy::editions::Sight;
 use common::contract::Payer;
 use common::ids::TenantId;
 use common::query::usage::{DiskKey, DiskPart, Used};
@@ -51,7 +52,7 @@ impl Meter {
         let shown = store.retention_floor.shown();
         let mut all: BTreeMap<DiskKey, Used> = BTreeMap::new();
         let mut add = |part, tenant: TenantId, day: u32, used: Used| {
-            let key = match day < shown.of(tenant) {
+            let key = match part == DiskPart::Bin || day < shown.of(tenant) {
                 true => DiskKey {
                     part: DiskPart::Bin,
                     owner: None,
@@ -67,9 +68,21 @@ impl Meter {
             bytes: bytes.round() as u64,
             ..Used::default()
         };
+        let editions = store.editions.get();
+        let is_shown = |block: &StoredBlock| editions.has(Sight::Shown, block.day, block.epoch());
         for partition in view.partitions() {
             let (day, per_trace) = (partition.day, store.index_per_trace(partition));
-            for (tenant, weight) in tenants_of(&view, partition)? {
+            let blocks = || partition.blocks.iter();
+            // An edition that nobody sees waits to come back or to be deleted, as days in the bin do.
+            for (tenant, weight) in tenants_of(&view, blocks().filter(|block| !is_shown(block)))? {
+                add(
+                    DiskPart::Bin,
+                    tenant,
+                    day,
+                    of_bytes(weight.bytes + weight.traces * per_trace),
+                );
+            }
+            for (tenant, weight) in tenants_of(&view, blocks().filter(|block| is_shown(block)))? {
                 let spans = weight.spans;
                 add(
                     DiskPart::Spans,
@@ -113,10 +126,10 @@ impl Meter {
 impl StoreInner {
     /// What each tenant's blocks take with their index, on all days that are on the disk. Blocks.
     pub(crate) fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
-        let (view, mut stored) = (self.heads.view(), StoredBytes::new());
+        let (view, mut stored) = (self.view_for(Sight::Fullest), StoredBytes::new());
         for partition in view.partitions() {
             let per_trace = self.index_per_trace(partition).min(MOST_PER_TRACE);
-            for (tenant, weight) in tenants_of(&view, partition)? {
+            for (tenant, weight) in tenants_of(&view, partition.blocks.iter())? {
                 let bytes = weight.bytes + weight.traces * per_trace;
                 stored.insert((tenant, partition.day), bytes.round() as u64);
             }
@@ -126,6 +139,9 @@ impl StoreInner {
 
     /// As the files are now: the newest entries are only in the log.
     fn index_per_trace(&self, day: &PartitionView) -> f64 {
+        // Both editions have entries, and the asker may see only one.
+        let partitions = self.heads.partitions();
+        let day = partitions.get(&day.day).map_or(day, |all| &**all);
         let traces: u64 = day.blocks.iter().map(|block| u64::from(block.summary.traces)).sum();
         let index = self.rocks.family_size(&day.partition.index);
         index.saturating_sub(bytes_in_headers(day)) as f64 / traces.max(1) as f64
@@ -142,10 +158,13 @@ fn bytes_in_headers(day: &PartitionView) -> u64 {
     all.saturating_sub(bytes_in_chunks(day))
 }
 
-/// What each tenant has in the blocks of a day.
-fn tenants_of(view: &View, day: &PartitionView) -> Result<BTreeMap<TenantId, Weight>, StorageError> {
+/// What each tenant has in some blocks.
+fn tenants_of<'b>(
+    view: &View,
+    blocks: impl Iterator<Item = &'b Arc<StoredBlock>>,
+) -> Result<BTreeMap<TenantId, Weight>, StorageError> {
     let mut tenants: BTreeMap<TenantId, Weight> = BTreeMap::new();
-    for block in &day.blocks {
+    for block in blocks {
         give_way()?;
         for (tenant, weight) in block.summary.tenants.iter().zip(current_weights(view, block)?) {
             tenants.entry(*tenant).or_default().add(weight);

@@ -1,0 +1,67 @@
+// The page of retention, the status and a trace that is gone all tell of a thinned day.
+
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { accessible, open } from './support/browser.js';
+import { request } from './support/otlp.js';
+import { start } from './support/server.js';
+
+const DAY = 86_400_000;
+const OLD = Math.floor(Date.now() / DAY - 5) * DAY;
+const RULES = 'keep = [{ name = "<b>errors</b>", traceql = "{ status = error }" }]\nrest = { full = "2d", one_in = 0 }\n';
+
+/** @type {Awaited<ReturnType<typeof open>>} */
+let browser;
+/** @type {Awaited<ReturnType<typeof start>>} */
+let server;
+let folder = '';
+
+const idOf = (/** @type {number} */ number) => `${number + 1}`.padStart(32, 'a');
+
+/** @param {string} path @param {string} body @param {Record<string, string>} [more] */
+async function post(path, body, more = {}) {
+  const answer = await fetch(server.url + path, { method: 'POST', headers: { 'Content-Type': 'application/json', ...more }, body });
+  assert.ok(answer.ok, await answer.text());
+}
+
+before(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'ui-test-'));
+  [browser, server] = await Promise.all([open(), start(['--retentionPeriod=30d', '--usage.gigabytePrice=100000'], folder)]);
+  const spans = Array.from({ length: 40 }, (_, at) => {
+    const span = { trace: idOf(at), id: '1'.repeat(16), service: 'shop', name: 'pay', kind: 2, duration: 1 };
+    return { ...span, start: at < 30 ? OLD + at * 60_000 : Date.now() - 1000, ...(at % 10 === 0 ? { failure: 'no' } : {}) };
+  });
+  await post('/v1/traces', request(spans));
+  await post('/internal/force_flush', '');
+  const token = (await readFile(join(folder, 'operator.token'), 'utf8')).trim();
+  await post('/select/retention/set', JSON.stringify({ rules: RULES }), { Authorization: `Bearer ${token}` });
+  const latest = Date.now() + 60_000;
+  while (!(await (await fetch(`${server.url}/select/retention`)).text()).includes('"thinned"')) {
+    assert.ok(Date.now() < latest, 'the day is not thinned');
+    await new Promise((resolve) => setTimeout(resolve, 100));
+  }
+});
+after(() =>
+  browser
+    .close()
+    .finally(server.stop)
+    .finally(() => rm(folder, { recursive: true, force: true })),
+);
+
+test('the status leads to the days, which fit on a phone', async () => {
+  const page = await browser.page(`${server.url}/ui/status`, { width: 375 });
+  await page.getByRole('link', { name: '1 whole, 1 thinned' }).click();
+  const row = page.getByRole('row', { name: new Date(OLD).toISOString().slice(0, 10) });
+  assert.match((await row.textContent()) ?? '', /Thinned3.*\d\.\d\dthinned from 30 spans, can be undone until/);
+  await page.getByText('Traces that a rule finds stay (<b>errors</b>). All other traces are deleted.').waitFor();
+  await accessible(page);
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth));
+});
+
+test('a trace that is gone names thinning', async () => {
+  const page = await browser.page(`${server.url}/ui/trace/${idOf(1)}`);
+  await page.getByText('thinning may have deleted it').waitFor();
+});
