@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 pub mod carried;
 pub mod repeats;
+pub mod weight;
 
 /// Attribute key of a resource that names its service.
 pub const SERVICE_NAME: &str = "service.name";

@@ -1,5 +1,6 @@
 //! Attribute values with the types OTLP gives them (`opentelemetry.proto.common.v1.AnyValue`).
 
+use crate::span::weight::STANDS_FOR;
 use crate::wire::depth;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
@@ -59,8 +60,10 @@ pub fn find_path<'a>(attributes: &'a [Attribute], key: &str) -> Option<&'a AttrV
     })
 }
 
-/// The ways to read a key with dots as that of a map and one inside of it, the longest key of a map first.
+/// The ways to read a key with dots as that of a map and one inside of it, the longest key of a map first. A span's weight is
+/// never inside of a map, where a client could put it.
 pub fn map_keys(key: &str) -> impl Iterator<Item = (&str, &str)> {
+    let key = if key == STANDS_FOR { "" } else { key };
     key.rmatch_indices('.')
         .filter_map(|(at, _)| Some((key.get(..at)?, key.get(at + 1..)?)))
 }

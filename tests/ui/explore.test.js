@@ -432,6 +432,20 @@ test('an answer that lacks something says so above the numbers', async () => {
   await page.getByText('numbers may be too low').first().waitFor();
 });
 
+test('estimated numbers are called so for as long as they are shown', async () => {
+  const page = await browser.page('live');
+  await page.route('**/logsql/query', async (route) => {
+    const answer = await route.fetch();
+    await route.fulfill({ response: answer, headers: { ...answer.headers(), 'x-estimated-response': 'true' } });
+  });
+  const note = page.getByText('Numbers are estimated');
+  await page.getByRole('link', { name: 'Services', exact: true }).click();
+  await note.waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await page.goBack();
+  await note.waitFor({ state: 'hidden' });
+});
+
 test('where nothing is found, the filter to blame is named, and a mistyped query shows its place', async () => {
   const page = await browser.page('?q=name:=PlaceOrder%20kind:=consumer', { mayFail: true });
   await page

@@ -15,6 +15,7 @@ use common::ids::{RequestId, TenantId};
 use common::mask::{Masked, Tally};
 use common::otlp::json::{self, Converted, LeftOut};
 use common::otlp::{decode, mend_texts, view};
+use common::span::weight::STANDS_FOR;
 use common::time::UnixNanos;
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -231,7 +232,12 @@ fn must_be_known(message: &[u8], left_out: &LeftOut) -> Result<(), InsertError> 
     )))
 }
 
-fn report(validated: &Validated, left_out: LeftOut) -> Report {
+fn report(validated: &Validated, mut left_out: LeftOut) -> Report {
+    if validated.had_weights {
+        left_out.note(&format!(
+            "the attribute {STANDS_FOR}, which only thinning gives: each span counts as one"
+        ));
+    }
     let mut report = Report {
         rejections: validated.rejections.clone(),
         stored: validated.spans,

@@ -3,7 +3,7 @@
 use super::memory::Memory;
 use super::{QueryError, SharedMemory, Usage};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -17,8 +17,12 @@ struct Limits {
     memory: Memory,
     partial_allowed: AtomicBool,
     for_erasure: AtomicBool,
+    /// 0 where there is none
+    first_version: AtomicU64,
     partial: AtomicBool,
     estimated: AtomicBool,
+    weight: GreatestWeight,
+    weights_forbidden: AtomicBool,
     usage: Usage,
     /// What this is a part of: it holds the memory, and ends its parts
     whole: Option<QueryContext>,
@@ -34,8 +38,11 @@ impl Limits {
             memory,
             partial_allowed: AtomicBool::new(false),
             for_erasure: AtomicBool::new(false),
+            first_version: AtomicU64::new(0),
             partial: AtomicBool::new(false),
             estimated: AtomicBool::new(false),
+            weight: GreatestWeight::default(),
+            weights_forbidden: AtomicBool::new(false),
             usage: Usage::default(),
             whole: None,
         }
@@ -49,6 +56,30 @@ impl Limits {
         } else {
             Ok(())
         }
+    }
+}
+
+/// The greatest [weight](crate::span::weight) of the spans that a query has counted. Cheap to clone, and it keeps none of the query's
+/// memory.
+#[derive(Clone, Debug, Default)]
+pub struct GreatestWeight(Arc<AtomicU32>);
+
+impl GreatestWeight {
+    /// A span of this weight was counted. To be called before the numbers are handed over.
+    pub fn note(&self, weight: u32) {
+        if weight > 1 {
+            self.0.fetch_max(weight, Ordering::AcqRel);
+        }
+    }
+
+    /// At least 1.
+    pub fn get(&self) -> u32 {
+        self.0.load(Ordering::Acquire).max(1)
+    }
+
+    /// Whether a span stood for others, so that the numbers are estimates.
+    pub fn is_of_sample(&self) -> bool {
+        self.get() > 1
     }
 }
 
@@ -200,6 +231,18 @@ impl QueryContext {
         self.whole().for_erasure.load(Ordering::Relaxed)
     }
 
+    /// Notes the version of a cluster's state that the query begins under, unless it has begun before. All nodes that are asked take from
+    /// that one which days they read from the bucket, so that no day is read both there and from a disk.
+    pub fn begin_under(&self, version: u64) {
+        let first = &self.whole().first_version;
+        let _ = first.compare_exchange(0, version, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    /// See [`Self::begin_under`].
+    pub fn first_version(&self) -> Option<u64> {
+        Some(self.whole().first_version.load(Ordering::Relaxed)).filter(|version| *version > 0)
+    }
+
     /// Notes that the answer leaves something out. To be called before the part that follows is handed over.
     pub fn mark_partial(&self) {
         self.whole().partial.store(true, Ordering::Release);
@@ -210,7 +253,21 @@ impl QueryContext {
         self.whole().partial.load(Ordering::Acquire)
     }
 
-    /// Notes that some numbers of the answer are estimated from a sample.
+    /// Of the whole query.
+    pub fn weight(&self) -> &GreatestWeight {
+        &self.whole().weight
+    }
+
+    /// Who asks is of a release that would count a span as one, whatever it stands for.
+    pub fn forbid_weights(&self) {
+        self.whole().weights_forbidden.store(true, Ordering::Relaxed);
+    }
+
+    pub fn are_weights_forbidden(&self) -> bool {
+        self.whole().weights_forbidden.load(Ordering::Relaxed)
+    }
+
+    /// Notes that some numbers of the answer are estimated from a sample that the query took, to stay within its limits.
     pub fn mark_estimated(&self) {
         self.whole().estimated.store(true, Ordering::Release);
     }

@@ -10,7 +10,7 @@ mod sink;
 mod source;
 mod usage;
 
-pub use context::{CancelOnDrop, QueryContext};
+pub use context::{CancelOnDrop, GreatestWeight, QueryContext};
 pub use error::{QueryError, WriteError};
 pub use memory::SharedMemory;
 pub use sink::{BatchWrite, SpanSink};

@@ -14,6 +14,9 @@ use std::sync::Arc;
 
 /// Answers `plan` over all spans of its tenant, as a store has them: each once ([`crate::span::repeats`]).
 ///
+/// Where spans are counted, one with a [weight](crate::span::weight) is there that often. Traces and rows have it once, and so have
+/// groups of one trace, and what spans cost.
+///
 /// A catalogue knows no time range and no filter; spans whose resource names no service are those of the empty name.
 pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Answer, QueryError> {
     plan.check()?;
@@ -27,20 +30,24 @@ pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Ans
             parts: rows::rows(query, matching(plan, spans)?),
             stats: stats_of(spans),
         },
-        Shape::Aggregate(query) => Answer::Groups {
+        Shape::Aggregate(query) if query.is_by_trace() => Answer::Groups {
             groups: aggregate::groups(query, &matching(plan, spans)?, context)?,
             stats: stats_of(spans),
         },
+        Shape::Aggregate(query) => Answer::Groups {
+            groups: aggregate::groups(query, &counted(plan, spans, context)?, context)?,
+            stats: stats_of(spans),
+        },
         Shape::Differences(query) => Answer::Groups {
-            groups: differences::groups(query, None, &matching(plan, spans)?)?,
+            groups: differences::groups(query, None, &counted(plan, spans, context)?)?,
             stats: stats_of(spans),
         },
         Shape::DifferencesOf(query, only) => Answer::Groups {
-            groups: differences::groups(query, Some(only), &matching(plan, spans)?)?,
+            groups: differences::groups(query, Some(only), &counted(plan, spans, context)?)?,
             stats: stats_of(spans),
         },
         Shape::DifferencesOverTime(query, most) => Answer::Groups {
-            groups: differences::over_time(query, *most, &matching(plan, spans)?)?,
+            groups: differences::over_time(query, *most, &counted(plan, spans, context)?)?,
             stats: stats_of(spans),
         },
         Shape::ServiceGraph(query) => service_graph(plan, query, spans, context)?,
@@ -48,13 +55,13 @@ pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Ans
             groups: usage::groups(query, &matching(plan, spans)?),
             stats: stats_of(spans),
         },
-        Shape::Columns => columns(&matching(plan, spans)?, spans),
+        Shape::Columns => columns(&counted(plan, spans, context)?, spans),
         Shape::SpanGroups(query) => {
             let grouping = SpanGrouping::new(&plan.filter, query)?;
             let mut groups = query.empty_groups();
             for trace in by_trace(spans).into_values() {
                 context.check()?;
-                grouping.add_trace(&trace, plan.range, &mut groups);
+                grouping.add_trace(&trace, plan.range, &mut groups, context.weight());
             }
             let stats = stats_of(spans);
             Answer::Groups { groups, stats }
@@ -91,6 +98,16 @@ fn traces_by_id(ids: &[TraceId], spans: &[Span]) -> Answer {
 fn matching<'s>(plan: &Plan, spans: &'s [Span]) -> Result<Vec<&'s Span>, QueryError> {
     let filter = plan.filter.compile()?;
     Ok(spans.iter().filter(|span| matches_plan(plan, &filter, span)).collect())
+}
+
+/// The same, each as often as it counts.
+fn counted<'s>(plan: &Plan, spans: &'s [Span], context: &QueryContext) -> Result<Vec<&'s Span>, QueryError> {
+    let mut counted = Vec::new();
+    for span in matching(plan, spans)? {
+        context.weight().note(span.weight());
+        counted.extend(std::iter::repeat_n(span, span.weight() as usize));
+    }
+    Ok(counted)
 }
 
 fn matches_plan(plan: &Plan, filter: &CompiledFilter, span: &Span) -> bool {

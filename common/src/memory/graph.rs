@@ -10,7 +10,7 @@ use crate::query::graph::{
 use crate::query::{Column, GroupKey, Groups, KeyValue};
 use crate::span::{Span, SpanKind, StatusCode, Trace};
 
-/// Adds the calls of a trace for which `counts` holds.
+/// Adds the calls of a trace for which `counts` holds, each as often as the weight of the span that stands for it says.
 pub(super) fn add_calls(
     query: &GraphQuery,
     trace: &Trace,
@@ -28,8 +28,9 @@ pub(super) fn add_calls(
     let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
     separate_sides(&mut nodes, &ids);
     Pairing::default().each_call(&nodes, |call| {
-        if trace.spans.get(call.place() as usize).is_some_and(counts) {
-            add(query, &call, trace, &nodes, &names, groups);
+        if let Some(span) = trace.spans.get(call.place() as usize).filter(|span| counts(span)) {
+            context.weight().note(span.weight());
+            (0..span.weight()).for_each(|_| add(query, &call, trace, &nodes, &names, groups));
         }
     });
     Ok(())

@@ -31,6 +31,13 @@ impl AggregateQuery {
         groups
     }
 
+    /// Whether each group is of one trace. Its spans count once then, whatever their [weight](crate::span::weight): a trace that is kept
+    /// is whole, and its own numbers are known.
+    pub fn is_by_trace(&self) -> bool {
+        let is_trace = |key: &GroupKey| key.column == Column::Field(SpanField::TraceId) && key.bucket.is_none();
+        self.by.iter().any(is_trace)
+    }
+
     /// The states of a group without spans.
     pub fn new_states(&self) -> Vec<State> {
         self.functions.iter().map(|f| f.kind.new_state()).collect()

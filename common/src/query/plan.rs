@@ -43,6 +43,7 @@ pub enum Shape {
     },
     Catalogue(CatalogueQuery),
     /// Calls between services: for each span in the time range with a parent in its trace, parent's service → its own.
+    /// Only releases that know no weights ask for it, so each span counts once.
     Calls,
     /// Single spans that match filter and time range, or columns of them.
     Rows(RowsQuery),

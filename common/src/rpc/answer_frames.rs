@@ -34,7 +34,10 @@ pub fn frames(part: NodePart, schema: Schema) -> Result<Vec<AnswerFrame>, QueryE
         }
         NodePart::Encoded(part) => frames_of(part),
         NodePart::End { in_sync } => Ok(vec![AnswerFrame {
-            end: Some(AnswerEnd { in_sync }),
+            end: Some(AnswerEnd {
+                in_sync,
+                greatest_weight: 0,
+            }),
             ..AnswerFrame::default()
         }]),
     }
@@ -107,6 +110,7 @@ impl Assembly {
     /// [`QueryError::OverBudget`], or [`QueryError::Unavailable`] where the frames make no answer.
     pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<Received>, QueryError> {
         if let Some(end) = frame.end {
+            self.context.weight().note(end.greatest_weight);
             return match self.part {
                 None => Ok(Some(Received::End { in_sync: end.in_sync })),
                 Some(_) => Err(broken("it ends within a part")),

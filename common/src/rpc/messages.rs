@@ -32,6 +32,8 @@ pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) 
         memory_limit: context.memory_limit() as u64,
         last_resort: query.last_resort,
         for_erasure: context.is_for_erasure(),
+        first_version: context.first_version().unwrap_or_default(),
+        partial_allowed: context.is_partial_allowed(),
     })
 }
 
@@ -55,8 +57,13 @@ pub fn query_of(
     let plan = decode_plan(&request.plan, schema).map_err(|error| QueryError::Invalid(format!("plan: {error}")))?;
     let asked = usize::try_from(request.memory_limit).unwrap_or(usize::MAX);
     let context = QueryContext::sharing(Duration::from_micros(request.timeout_micros), asked, memory.clone());
+    context.begin_under(request.first_version);
+    context.allow_partial(request.partial_allowed);
     if request.for_erasure {
         context.set_for_erasure();
+    }
+    if schema < Schema::V3 {
+        context.forbid_weights();
     }
     let query = NodeQuery {
         plan,

@@ -13,7 +13,8 @@ pub enum Schema {
     /// With expressions, typed comparisons, conditions on whole traces and summaries of traces, differences of spans; groups have
     /// typed keys and lie in one piece
     V2 = 2,
-    /// With waits of messages, calls that only an address names, differences over time, and computed columns
+    /// With waits of messages, calls that only an address names, differences over time, and computed columns. Who asks in it knows
+    /// the weights of spans
     V3 = 3,
 }
 

@@ -126,6 +126,7 @@ def test_a_row_has_all_of_its_span(stored, tmp_path):
         "status_message": "no stock",
         "trace_state": "a=b",
         "flags": 257,
+        "stands_for": 1,
         "scope_name": "library",
         "scope_version": "1.2",
         "scope_attributes": '{"beta":true}',

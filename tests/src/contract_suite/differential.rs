@@ -2,7 +2,7 @@
 
 use super::bench::{Bench, Mode, TENANT, assert_same_spans};
 use super::mixture::{Mixture, UNROUTED};
-use super::random::{World, random_plan};
+use super::random::{World, random_plan, with_weights};
 use super::store::Store;
 use common::memory::MemoryStore;
 use common::query::{
@@ -32,18 +32,21 @@ where
                 continue;
             }
             eprintln!("differential test: seed {}, mode {mode:?}", seed + round);
-            one_round(Bench::new(store, mode), World::new(seed + round)).await;
+            one_round(Bench::new(store, mode), seed + round).await;
         }
     }
 }
 
-async fn one_round(bench: Bench, mut world: World) {
+/// With an odd seed, spans have weights.
+async fn one_round(bench: Bench, seed: u64) {
+    let mut world = World::new(seed);
     let memory = Arc::new(MemoryStore::new());
     let reference = Bench::new(Store::new(memory.clone(), memory), Mode::Head);
     let mut mixture = Mixture::new(world.random.bits());
     for _ in 0..REQUESTS {
         let count = 1 + world.random.below(60);
-        let spans = mixture.request(world.spans(count));
+        let spans = world.spans(count);
+        let spans = mixture.request(if seed % 2 == 1 { with_weights(spans) } else { spans });
         bench.write_as(TENANT, &spans).await;
         reference.write_as(TENANT, &spans).await;
         let plans: Vec<Plan> = (0..PLANS).map(|_| random_plan(&mut world.random)).collect();

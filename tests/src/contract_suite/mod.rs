@@ -28,11 +28,12 @@ mod spread;
 mod store;
 mod summaries;
 mod tenants;
+mod weights;
 
 pub use bench::{Bench, Mode, assert_same_spans, encode};
 pub use differential::differential;
 pub use mixture::Mixture;
-pub use random::{Random, World, random_plan};
+pub use random::{Random, World, random_plan, with_weights};
 pub use store::Store;
 
 use futures::FutureExt as _;
@@ -91,6 +92,8 @@ const CASES: &[Case] = &cases![
     map::messages_wait,
     calls::edges_over_batches_and_ranges,
     messages::all_apis_know_messages_by_links,
+    weights::spans_count_by_them_and_the_query_learns_it,
+    weights::a_message_between_two_samples_counts_by_both,
     pages::have_each_span_and_trace_once,
     limits::an_undecodable_message_is_refused_whole,
     limits::a_cancelled_query_ends,

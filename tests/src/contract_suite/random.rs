@@ -105,6 +105,16 @@ impl World {
     }
 }
 
+/// The spans with weights, as days have them that were thinned by different rules.
+pub fn with_weights(mut spans: Vec<Span>) -> Vec<Span> {
+    for span in &mut spans {
+        if let Some(weight) = [1, 3, 20].get(span.trace_id.hash() as usize % 4) {
+            span.set_weight(*weight);
+        }
+    }
+    spans
+}
+
 const TRACES: u64 = 40;
 const DAYS: u64 = 3;
 const KEYS: [&str; 8] = ["a", "b", "http.status_code", "service.name", "ü", "", "deep.key", "a.k"];

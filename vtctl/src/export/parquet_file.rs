@@ -29,6 +29,7 @@ const OF_SPAN: &str = "
     required binary status_message (STRING);
     required binary trace_state (STRING);
     required int64 flags;
+    required int64 stands_for;
     required binary scope_name (STRING);
     required binary scope_version (STRING);
     required binary scope_attributes (STRING);
@@ -141,6 +142,7 @@ impl<'a> Columns<'a> {
         self.texts(|span| &*span.status_message)?;
         self.texts(|span| &*span.trace_state)?;
         self.numbers(|span| span.flags.into())?;
+        self.numbers(|span| span.weight().into())?;
         self.texts(|span| &*span.scope.name)?;
         self.texts(|span| &*span.scope.version)?;
         self.texts(|span| json(&span.scope.attributes))?;

@@ -10,6 +10,7 @@ use common::ids::{TenantId, TraceId};
 use common::query::scalar::parse_rfc3339;
 use common::running::Caller;
 use common::span::SERVICE_NAME;
+use common::span::weight::STANDS_FOR;
 use common::tenancy::tenant_of;
 use common::time::{TimeRange, UnixNanos};
 
@@ -166,6 +167,9 @@ pub(super) fn check(target: &Target) -> Result<(), String> {
         Target::Attribute { level, key } if *level == Holder::Resource && key == SERVICE_NAME => {
             Err("spans are found by their service.name, and cannot be without it: erase the spans".to_owned())
         }
+        Target::Attribute { level, key } if *level == Holder::Span && key == STANDS_FOR => Err(format!(
+            "{STANDS_FOR} says for how many spans one counts: without it, the numbers of thinned days would be wrong"
+        )),
         _ => Ok(()),
     }
 }

@@ -43,6 +43,12 @@ impl Share {
         (self.hits + 0.5) / (self.all - self.hits + 0.5)
     }
 
+    /// As many spans as there are behind it, where each stands for so many.
+    pub(super) fn kept(self, weight: f64) -> Self {
+        let (hits, all) = (self.hits / weight, self.all / weight);
+        Self { hits, all }
+    }
+
     fn likelihood(self) -> f64 {
         let of = |some: f64| if some > 0.0 { some * (some / self.all).ln() } else { 0.0 };
         of(self.hits) + of(self.all - self.hits)

@@ -131,11 +131,13 @@ impl ErrorsQuery {
         let began: BTreeMap<Operation, Option<UnixNanos>> = (0..began.len())
             .map(|group| (Operation::of_key(&mut began.key(group)), moment(&began, 0, group)))
             .collect();
+        let weight = reader.mean_weight(self.range, failed())?;
         for kind in kinds.values_mut() {
             let began = began.get(&kind.operation).copied().flatten().unwrap_or(kind.first);
             let without = kind.first.0.saturating_sub(began.0) as f64;
             let with = self.range.end.0.saturating_sub(kind.first.0).max(MINUTE) as f64;
-            kind.is_new = kind.spans > 2 && (kind.spans - 1) as f64 * (1.0 + without / with).ln() >= MISSED;
+            let seen = kind.spans as f64 / weight;
+            kind.is_new = seen > 2.0 && (seen - 1.0) * (1.0 + without / with).ln() >= MISSED;
         }
         for group in 0..groups.len() {
             give_way()?;
@@ -197,9 +199,10 @@ fn succeeded(reader: &Reader<'_>, range: TimeRange) -> Result<Share, QueryError>
         traces.and(Filter::without_parent()),
         vec![count(Some(!failed())), count(None)],
     );
-    let groups = reader
-        .of_all()
-        .aggregate(TimeRange::ALL, roots, Vec::new(), functions)?;
-    let [hits, all] = [0, 1].map(|function| number(&groups, function, 0));
+    // By trace: these very traces are meant, not those that they stand for.
+    let by = vec![key(Column::Field(SpanField::TraceId))];
+    let groups = reader.of_all().aggregate(TimeRange::ALL, roots, by, functions)?;
+    let total = |function| (0..groups.len()).fold(0.0, |sum, group| sum + number(&groups, function, group));
+    let [hits, all] = [0, 1].map(total);
     Ok(Share { hits, all })
 }

@@ -2,6 +2,7 @@
 
 use super::{Example, Operation, Share};
 use common::query::{Column, Filter, Predicate, SpanField};
+use common::span::weight::STANDS_FOR;
 use common::time::UnixNanos;
 use common::value::AttrValue;
 
@@ -82,8 +83,9 @@ impl Value {
     }
 }
 
-/// Attributes that failing sets: they say how something failed, not why.
-const EFFECTS: [&str; 8] = [
+/// Attributes that failing sets: they say how something failed, not why. And the weight, which says whether it was kept for that.
+const EFFECTS: [&str; 9] = [
+    STANDS_FOR,
     "error",
     "error.type",
     "http.request.resend_count",

@@ -1,15 +1,15 @@
 //! How findings ask storage: about the spans of one tenant that a filter holds for.
 
 use crate::query::ending_with_zeros;
-use common::contract::QueryError;
+use common::contract::{GreatestWeight, QueryError};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::states::StateList;
 use common::query::traces::SummariesQuery;
 use common::query::{
-    AggregateQuery, Answer, Column, Filter, Function, FunctionKind, GroupKey, Groups, Order, Plan, Predicate,
+    AggregateQuery, Answer, Column, Filter, Function, FunctionKind, GroupKey, Groups, KeyValue, Order, Plan, Predicate,
     Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField, TextMatch,
 };
-use common::span::{Span, StatusCode};
+use common::span::{Span, StatusCode, weight};
 use common::time::{TimeRange, UnixNanos};
 use common::value::AttrValue;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ use super::Operation;
 pub struct Reader<'a> {
     /// Gives the whole answer to a plan
     pub ask: &'a dyn Fn(Plan) -> Result<Answer, QueryError>,
+    /// Of the spans that answers have counted so far
+    pub weight: &'a GreatestWeight,
     pub tenant: TenantId,
     pub filter: Filter,
 }
@@ -73,6 +75,36 @@ impl Reader<'_> {
         functions: Vec<Function>,
     ) -> Result<Groups, QueryError> {
         self.groups(range, filter, Shape::Aggregate(AggregateQuery { by, functions }))
+    }
+
+    /// How many times more the count of such spans scatters than it would if all were kept: the mean weight of those that it is the
+    /// count of. Evidence goes by the count divided by it, since a span that stands for twenty is one witness. To be called after counting.
+    pub(super) fn mean_weight(&self, range: TimeRange, filter: Filter) -> Result<f64, QueryError> {
+        if !self.weight.is_of_sample() {
+            return Ok(1.0);
+        }
+        let groups = self.aggregate(range, filter, vec![key(weight::column())], vec![count(None)])?;
+        let (mut weights, mut spans) = (0.0, 0.0);
+        for group in 0..groups.len() {
+            let weight = match groups.key(group).next() {
+                Some(KeyValue::Int(value)) => weight::of_int(value),
+                _ => 1,
+            };
+            weights += f64::from(weight) * number(&groups, 0, group);
+            spans += number(&groups, 0, group);
+        }
+        Ok(if spans > 0.0 { weights / spans } else { 1.0 })
+    }
+
+    /// [`Self::mean_weight`] of the selected ones among some spans, and of the others.
+    pub(super) fn mean_weights(
+        &self,
+        range: TimeRange,
+        among: &Filter,
+        selection: &Filter,
+    ) -> Result<[f64; 2], QueryError> {
+        let of = |side: Filter| self.mean_weight(range, among.clone().and(side));
+        Ok([of(selection.clone())?, of(!selection.clone())?])
     }
 
     /// The first `limit` traces with such a span.

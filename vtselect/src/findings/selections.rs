@@ -165,11 +165,14 @@ fn compare(
         rest: Filter::All,
         values: usize::MAX,
     };
-    let found = compared.read(&reader.groups(range, among, compared.plan().shape)?);
+    let found = compared.read(&reader.groups(range, among.clone(), compared.plan().shape)?);
+    let weights = reader.mean_weights(range, &among, selection)?;
     let names = [Column::service(), Column::Field(SpanField::Name)];
     let fields = found.fields.into_iter();
     let fields = fields.filter(|field| may_be_cause(&field.column) || names.contains(&field.column));
-    let mut fields: Vec<_> = fields.filter_map(|field| frequent(field, found.spans)).collect();
+    let mut fields: Vec<_> = fields
+        .filter_map(|field| frequent(field, found.spans, weights))
+        .collect();
     fields.sort_by(|a, b| b.0.total_cmp(&a.0));
     Ok(SpanDifferences {
         spans: found.spans,
@@ -178,8 +181,8 @@ fn compare(
     })
 }
 
-/// The values of a field that tell something, with the evidence of the first.
-fn frequent(field: FieldDifferences, all: Sides) -> Option<(f64, Column, Vec<FrequentValue>)> {
+/// The values of a field that tell something, with the evidence of the first. `weights` are those of both sides.
+fn frequent(field: FieldDifferences, all: Sides, weights: [f64; 2]) -> Option<(f64, Column, Vec<FrequentValue>)> {
     let needed = NEEDED + (field.count? as f64).ln();
     let share = |hits: u64, all: u64| Share {
         hits: hits as f64,
@@ -191,7 +194,7 @@ fn frequent(field: FieldDifferences, all: Sides) -> Option<(f64, Column, Vec<Fre
         selected: share(of.spans.selection, all.selection),
         rest: share(of.spans.rest, all.rest),
     });
-    let evidence = |of: &FrequentValue| of.selected.above(of.rest);
+    let evidence = |of: &FrequentValue| of.selected.kept(weights[0]).above(of.rest.kept(weights[1]));
     let values: Vec<FrequentValue> = values.filter(|of| evidence(of) >= needed).take(VALUES).collect();
     Some((evidence(values.first()?), field.column, values))
 }

@@ -54,12 +54,15 @@ pub(super) fn telling(reader: &Reader<'_>, suspect: &Suspect, examples: usize) -
     });
     let among = suspect.among.clone();
     let among = among.and(suspect.caller.as_ref().map_or(Filter::All, Operation::filter));
-    let shape = Shape::Differences(DifferencesQuery { selection, time });
-    let groups = reader.groups(TimeRange::new(start, end), among, shape)?;
+    let range = TimeRange::new(start, end);
+    let weights = reader.mean_weights(range, &among, &selection)?;
+    let groups = reader.groups(range, among, Shape::Differences(DifferencesQuery { selection, time }))?;
     let (all, fields) = read(&groups, since.0.saturating_sub(size / 2));
     let added = suspect.change.added() / suspect.change.during.part();
     let found = fields.into_iter();
-    let mut found: Vec<(f64, Telling)> = found.filter_map(|(of, field)| tell(of, field, all, added)).collect();
+    let mut found: Vec<(f64, Telling)> = found
+        .filter_map(|(of, field)| tell(of, field, all, added, weights))
+        .collect();
     found.sort_by(|a, b| b.0.total_cmp(&a.0));
     // Whatever one or two spans have, they have in common.
     let fields = FIELDS.min(all.affected as usize);
@@ -91,7 +94,8 @@ fn read(groups: &Groups, middle: u64) -> (Counts, BTreeMap<Column, Field<'_>>) {
 }
 
 /// The field's values with their evidence, if they tell something. `added` is the part of the affected that usually are not.
-fn tell(column: Column, field: Field<'_>, all: Counts, added: f64) -> Option<(f64, Telling)> {
+/// `weights` are those of the affected and of the others.
+fn tell(column: Column, field: Field<'_>, all: Counts, added: f64, weights: [f64; 2]) -> Option<(f64, Telling)> {
     let choice = (field.len() as f64).ln();
     let mut values: Vec<(KeyValue<'_>, Counts)> = field.into_values().collect();
     values.sort_by(|a, b| b.1.affected.total_cmp(&a.1.affected));
@@ -106,7 +110,7 @@ fn tell(column: Column, field: Field<'_>, all: Counts, added: f64) -> Option<(f6
         // Several new values are what any deployment brings: the names of its pods.
         let is_new = taken == 1 && all.before > 0.0 && before.part() < NEW;
         let others = if is_new { before } else { share(some.others, all.others) };
-        let evidence = affected.above(others) - choice * (taken as f64).sqrt();
+        let evidence = affected.kept(weights[0]).above(others.kept(weights[1])) - choice * (taken as f64).sqrt();
         let tells = affected.part() >= COVERED * added && affected.part() >= MORE_FREQUENT * others.part();
         if tells && evidence >= best.map_or(NEEDED, |(most, ..)| most) {
             best = Some((evidence, taken, affected, others));

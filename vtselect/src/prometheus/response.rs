@@ -14,11 +14,11 @@ const PARTIAL: &str = "some storage nodes could not be reached: numbers are too 
 
 /// An answer whose data `write` appends.
 pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
-    success_with(None, partial, write)
+    success_with(&[], partial, write)
 }
 
-/// The same with something that people should know about the answer.
-pub(super) fn success_with(warning: Option<&str>, partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
+/// The same with what people should know about the answer.
+pub(super) fn success_with(warnings: &[&str], partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
     let mut body = b"{\"status\":\"success\",".to_vec();
     if partial {
         // vmalert reads it; others read the warning.
@@ -26,7 +26,7 @@ pub(super) fn success_with(warning: Option<&str>, partial: bool, write: impl FnO
     }
     body.extend_from_slice(b"\"data\":");
     write(&mut body);
-    let warnings = warning.into_iter().chain(partial.then_some(PARTIAL));
+    let warnings = warnings.iter().copied().chain(partial.then_some(PARTIAL));
     let warnings: Vec<&str> = warnings.collect();
     if !warnings.is_empty() {
         body.extend_from_slice(b",\"warnings\":");

@@ -66,6 +66,7 @@ impl PromqlSession {
                 groups,
                 partial,
                 estimated,
+                weight: self.session.context().weight().get(),
             })
         };
         let context = self.session.context();
@@ -78,6 +79,7 @@ impl PromqlSession {
         if answer.partial {
             context.mark_partial();
         }
+        context.weight().note(answer.weight);
         if answer.estimated {
             context.mark_estimated();
         }
@@ -165,7 +167,12 @@ impl PromqlSession {
             .await
     }
 
-    /// Whether some numbers so far are estimated from a sample.
+    /// Whether spans of a thinned day were counted so far.
+    pub(super) fn is_of_thinned_days(&self) -> bool {
+        self.session.context().weight().is_of_sample()
+    }
+
+    /// Whether some numbers so far are estimated from a sample of the links of messages.
     pub(super) fn is_estimated(&self) -> bool {
         self.session.context().is_estimated()
     }

@@ -1,4 +1,4 @@
-// Asks the server. Every answer tells whether something may be missing in it.
+// Asks the server. Every answer tells whether something may be missing in it, and whether its numbers are estimates.
 
 import { calls, get } from './address.js';
 
@@ -34,6 +34,28 @@ export function onUnknownUser(act) {
 
 /** By this the server knows that the page has a form of its own, and does not have the browser ask. */
 const OWN_SIGN_IN = { 'X-Sign-In': 'page' };
+
+/** The questions whose answers were estimates. A part gives its question up when it asks anew or is closed: so these are what is shown. @type {Set<AbortSignal>} */
+const estimated = new Set();
+
+/** @type {(isAny: boolean) => void} */
+let tellOfEstimates = () => {};
+
+/** Who is told whether any answer that is shown is an estimate. @param {(isAny: boolean) => void} tell */
+export function onEstimates(tell) {
+  tellOfEstimates = tell;
+}
+
+/** @param {Response} answer @param {AbortSignal} [signal] */
+function noteEstimate(answer, signal) {
+  if (!signal || signal.aborted || estimated.has(signal) || answer.headers.get('X-Estimated-Response') !== 'true') return;
+  estimated.add(signal);
+  tellOfEstimates(true);
+  signal.addEventListener('abort', () => {
+    estimated.delete(signal);
+    tellOfEstimates(estimated.size > 0);
+  });
+}
 
 /** From now on takes answers that lack what unreachable storage nodes hold. @param {boolean} allowed */
 export function allowPartial(allowed) {
@@ -73,6 +95,7 @@ export async function ask(path, params = {}, how = {}) {
     if (how.signal?.aborted) throw error;
     throw new ApiError(0, 'The server cannot be reached');
   }
+  noteEstimate(answer, how.signal);
   if (answer.ok) return answer;
   if (answer.status === 401 && signIn) {
     await signIn();

@@ -1,6 +1,6 @@
 // What a part of a page shows instead of an answer, or above one: each state says what to do.
 
-import { ApiError, allowPartial } from './api.js';
+import { ApiError, allowPartial, onEstimates } from './api.js';
 import { change, get } from './address.js';
 import { make } from './dom.js';
 import { iso, range } from './time.js';
@@ -48,6 +48,17 @@ export function sentence(text) {
       .replace(/^[a-z]+[ ,]/, (word) => word.charAt(0).toUpperCase() + word.slice(1))
       .replace(/[\p{L}\d)]$/u, '$&.')
   );
+}
+
+/** A line above the page for as long as it shows numbers of thinned days. */
+export function estimatesNote() {
+  const note = make('p', { class: 'note estimates', role: 'status' });
+  note.hidden = true;
+  onEstimates((isAny) => {
+    note.hidden = !isAny;
+    note.textContent = isAny ? 'Numbers are estimated: some of these days are thinned. Lists have only the traces that were kept.' : '';
+  });
+  return note;
 }
 
 /** A line above numbers that may be too low. */

@@ -33,8 +33,10 @@ use super::fanout;
 use super::filter::ColumnReuse;
 use super::query::Query;
 use super::rows::Reader;
+use super::weights;
 use crate::engine::block::{Caching, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::rows::RowSet;
 use crate::engine::store::HeadBatch;
 use accumulator::Accumulator;
 use columns::Columns;
@@ -167,12 +169,25 @@ impl RunningAggregation {
             .select_keeping(source, query.tenant(), &[query.range()], &mut kept)?;
         let Some(matching) = found else { return Ok(false) };
         query.count_rows(source);
-        if matching.is_empty() {
-            return Ok(true);
+        for (weight, rows) in weights::divide_for_groups(query, source, matching)? {
+            let kept = std::mem::replace(&mut kept, ColumnReuse::new(&what.columns));
+            all.add_scaled(weight, |all| self.add_rows(all, reader, &rows, kept))?;
         }
-        let members = Members::new(&matching);
+        Ok(true)
+    }
+
+    /// Adds each of the rows once. `kept` has the columns that the filter has loaded.
+    fn add_rows(
+        &self,
+        all: &mut Accumulator,
+        reader: &mut Reader<'_, '_>,
+        matching: &RowSet,
+        kept: ColumnReuse<'_>,
+    ) -> Result<(), StorageError> {
+        let (query, what) = (&self.query, &*self.what);
+        let members = Members::new(matching);
         let mut columns = Columns::new(&what.columns, kept, &members);
-        let grouping = Grouping::new(what, &mut columns, source)?;
+        let grouping = Grouping::new(what, &mut columns, reader.source())?;
         let places = all.places(&grouping);
         for (number, function) in what.functions.iter().enumerate() {
             let source = reader.source();
@@ -186,9 +201,9 @@ impl RunningAggregation {
                 .try_for_each(|column| columns.load(source, *column))?;
             let mut states = all.states(number, &places);
             let candidates = update::update(function, &columns, &grouping, condition.as_ref(), &mut states);
-            picked::read(candidates, reader, &matching, &mut states, &query.context)?;
+            picked::read(candidates, reader, matching, &mut states, &query.context)?;
         }
         all.added(members.len);
-        Ok(true)
+        Ok(())
     }
 }

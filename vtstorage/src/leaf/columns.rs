@@ -2,6 +2,7 @@
 
 use super::fanout;
 use super::query::Query;
+use super::weights;
 use crate::engine::batch::SpanReader;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
@@ -65,12 +66,12 @@ impl RunningCount {
             };
             query.count_block();
             query.count_rows(rows);
-            if matching.is_empty() {
-                return Ok(());
+            for (weight, matching) in weights::divide(query, rows, matching)? {
+                rows.count_present(&matching, &mut || Ok(give_way()?), &mut |column, spans| {
+                    *counts.entry(column).or_default() += spans * u64::from(weight);
+                })?;
             }
-            rows.count_present(&matching, &mut || Ok(give_way()?), &mut |column, spans| {
-                *counts.entry(column).or_default() += spans;
-            })
+            Ok(())
         })
     }
 
@@ -88,7 +89,11 @@ impl RunningCount {
                 give_way()?;
             }
             let span = reader.span(row as usize)?;
-            present_columns(&span, &mut |column| *counts.entry(column).or_default() += 1);
+            let weight = span.weight();
+            query.context.weight().note(weight);
+            present_columns(&span, &mut |column| {
+                *counts.entry(column).or_default() += u64::from(weight)
+            });
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use super::query::Query;
 use super::stream::{self, Part, PartStream, Parts};
 use super::summaries::{SpanGroups, Summaries};
 use super::traces::Reach;
-use super::{calls, catalogue, columns, rows, search, traces};
+use super::{calls, catalogue, columns, rows, search, traces, weights};
 use crate::engine::error::StorageError;
 use common::contract::{AnswerStream, QueryError};
 use common::ids::TraceId;
@@ -31,12 +31,17 @@ pub(super) fn answers(query: Query) -> Result<AnswerStream, QueryError> {
 
 /// Starts a query. Traces of one that is restricted to an extent come encoded, since they are for other nodes.
 pub(super) fn start(query: Query) -> Result<PartStream, QueryError> {
-    query.context.check()?;
-    query.plan.check()?;
-    let task = Task::new(&query.plan)?;
     if query.plan.shape.is_for_browsing() {
         query.context.usage().set_urgent();
     }
+    start_in_background(query)
+}
+
+/// The same of a query that nobody waits for, whatever its shape.
+pub(super) fn start_in_background(query: Query) -> Result<PartStream, QueryError> {
+    query.context.check()?;
+    query.plan.check()?;
+    let task = Task::new(&query.plan)?;
     let (parts, answer) = stream::channel(query.context.clone());
     let (pool, context, tenant) = (query.pool.clone(), query.context.clone(), query.tenant());
     let (query, parts) = (Arc::new(query), Arc::new(parts));
@@ -74,6 +79,7 @@ impl Task {
 
 fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), StorageError> {
     query.context.check()?;
+    weights::check_asker(query)?;
     match task {
         Task::AsPlanned => {}
         Task::Summaries(what) => return what.send(query, parts),

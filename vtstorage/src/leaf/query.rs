@@ -352,9 +352,13 @@ impl Query {
         }
     }
 
-    /// The number of spans of the plan's tenant in a block that are in the extent; `None` where the block cannot be read.
+    /// The number of spans of the plan's tenant in a block that are in the extent; `None` where the block cannot be read, or
+    /// has rows that stand for several.
     pub(super) fn count_of(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
         self.read_whole_block(block, |rows| {
+            if rows.has_weights() {
+                return Ok(None);
+            }
             let all = rows.tenant_rows(self.tenant());
             let mut kept = match self.rows_in_extent(block, rows)? {
                 KeptRows::All if rows.within().is_none() => return Ok(Some(all.len() as u64)),
@@ -370,8 +374,8 @@ impl Query {
     /// The numbers of these spans by the minute of the day in which they start; `None` where only reading the spans tells.
     pub(super) fn minutes_of(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
         self.read_whole_block(block, |rows| match &self.extent {
-            // The header counts superseded rows, too.
-            _ if rows.within().is_some() => Ok(None),
+            // The header counts superseded rows, too, and each row once.
+            _ if rows.within().is_some() || rows.has_weights() => Ok(None),
             Some(extent) => extent.minutes_of_block(block.epoch(), self.tenant(), rows),
             None => Ok(rows.minutes_of_tenant(self.tenant()).map(<[_]>::to_vec)),
         })

@@ -234,11 +234,20 @@ prop_compose! {
     }
 }
 
+/// The weights of traces by their numbers. Mostly they have none.
+fn weights() -> impl Strategy<Value = Vec<Option<u32>>> {
+    let some = vec(select(vec![None, Some(1), Some(3), Some(20)]), 6);
+    prop_oneof![2 => Just(Vec::new()), 1 => some]
+}
+
 /// Spans of a few traces, some under the same resource.
 pub(crate) fn spans(most: usize) -> BoxedStrategy<Vec<Span>> {
-    (vec(span(), 1..most), vec(origins(), 1..4))
-        .prop_map(|(mut spans, origins)| {
+    (vec(span(), 1..most), vec(origins(), 1..4), weights())
+        .prop_map(|(mut spans, origins, weights)| {
             for (i, span) in spans.iter_mut().enumerate() {
+                if let Some(Some(weight)) = weights.get(usize::from(span.trace_id.0[0])) {
+                    span.set_weight(*weight);
+                }
                 if i % 4 != 0 {
                     (span.resource, span.scope) = origins[i % origins.len()].clone();
                 }

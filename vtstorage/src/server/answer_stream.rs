@@ -1,7 +1,7 @@
 //! Answers on their way out.
 
 use common::cluster::{NodeAnswers, NodePart};
-use common::contract::QueryError;
+use common::contract::{GreatestWeight, QueryError};
 use common::query::{Answer, RowPart};
 use common::rpc::proto::AnswerFrame;
 use common::rpc::{answer_frames, status};
@@ -20,15 +20,24 @@ const LARGE: usize = 512;
 
 pub(super) type FrameStream = BoxStream<'static, Result<AnswerFrame, Status>>;
 
-/// The frames of an answer, up to its end or first error, in the schema of the question. `held` is dropped with the stream.
-pub(super) fn frames(parts: NodeAnswers, schema: Schema, held: impl Send + 'static) -> FrameStream {
+/// The frames of an answer, up to its end or first error, in the schema of the question. The end tells the `weight` of the query. `held`
+/// is dropped with the stream.
+pub(super) fn frames(
+    parts: NodeAnswers,
+    schema: Schema,
+    weight: GreatestWeight,
+    held: impl Send + 'static,
+) -> FrameStream {
     let encoded = parts.map(move |part| encode(part, schema)).buffered(AHEAD);
     let frames = encoded.flat_map(|frames| match frames {
         Ok(frames) => stream::iter(frames).map(Ok).left_stream(),
         Err(error) => stream::iter([Err(status::of_query(&error))]).right_stream(),
     });
-    let frames = frames.map(move |frame| {
+    let frames = frames.map(move |mut frame| {
         let _ = &held;
+        if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
+            end.greatest_weight = weight.get();
+        }
         frame
     });
     frames.boxed()

@@ -18,8 +18,8 @@ use common::rpc::proto::{
     HintsForResponse, MarkRequest, MarkResponse, PullRequest, QueryRequest, SnapshotRequest, StateFrame, WriteFrame,
 };
 use common::rpc::{
-    Credentials, Greeting, MAX_MESSAGE, MAX_STATE, NO_MARK, duty_of, duty_to, erase_frames, guarded, messages,
-    pull_frames, state_frame, status, stock_to,
+    Credentials, Greeting, MAX_MESSAGE, MAX_STATE, NO_MARK, duty_of, duty_to, erase_frames, guarded, keep_calls,
+    messages, pull_frames, state_frame, status, stock_to,
 };
 use common::running::{Caller, Queries};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -241,8 +241,9 @@ impl Storage for StorageService {
         };
         let by = Caller::of(request.extensions());
         let listed = self.at_work.begin(tenant, by, Box::new(text), &context);
+        let weight = context.weight().clone();
         let parts = self.node.query(query, context).await.map_err(refused)?;
-        let frames = answer_stream::frames(parts, schema, (guard, turn, listed));
+        let frames = answer_stream::frames(parts, schema, weight, (guard, turn, listed));
         Ok(Response::new(answer_stream::begun(frames).await))
     }
 
@@ -253,6 +254,15 @@ impl Storage for StorageService {
         let eraser = eraser.ok_or_else(|| Status::unimplemented("this node's store cannot erase"))?;
         let frames = erase_frames::answer(&*eraser, call.into_inner()).await?;
         Ok(Response::new(stream::iter(frames).map(Ok).boxed()))
+    }
+
+    async fn keep(&self, call: Request<proto::KeepMessage>) -> Result<Response<proto::KeepMessage>, Status> {
+        let taken = keep_calls::take_order(self.node.keeper(), call.into_inner());
+        taken.await.map(Response::new)
+    }
+
+    async fn kept(&self, _: Request<proto::KeepMessage>) -> Result<Response<proto::KeepMessage>, Status> {
+        keep_calls::report(self.node.keeper()).await.map(Response::new)
     }
 
     async fn hints_for(&self, request: Request<HintsForRequest>) -> Result<Response<HintsForResponse>, Status> {

@@ -214,12 +214,12 @@ impl GraphQuery {
                     sum.update_total(i128::from(call.time(side)) * i128::from(times), times);
                 }
                 (CallFunction::Times(side), Some(StateMut::Quantile(all))) => {
-                    (0..times).for_each(|_| all.update_i64(call.time(side)));
+                    all.update_times(times, |once| once.update_i64(call.time(side)));
                 }
                 (CallFunction::Waits, Some(StateMut::Quantile(all))) => {
-                    (0..times)
-                        .filter_map(|_| call.wait)
-                        .for_each(|wait| all.update_i64(wait));
+                    if let Some(wait) = call.wait {
+                        all.update_times(times, |once| once.update_i64(wait));
+                    }
                 }
                 (CallFunction::Unanswered, Some(StateMut::Count(count))) if !call.is_answered => count.add(times),
                 _ => {}

@@ -137,6 +137,13 @@ impl Groups {
         Ok(())
     }
 
+    /// Lets each span that the groups have seen count so many times.
+    pub fn scale(&mut self, weight: u32) {
+        if weight > 1 {
+            self.states.iter_mut().for_each(|states| states.scale(weight.into()));
+        }
+    }
+
     /// The groups at these places, in this order; each is named once.
     pub fn pick(&self, groups: &[usize]) -> Self {
         let mut keys = KeyList::default();

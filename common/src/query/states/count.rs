@@ -24,6 +24,10 @@ impl Partial for Count {
         self.add(other.0);
     }
 
+    fn scale(&mut self, times: u64) {
+        self.0 = self.0.saturating_mul(times);
+    }
+
     fn memory_bytes(&self) -> usize {
         0
     }

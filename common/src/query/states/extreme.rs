@@ -93,6 +93,8 @@ impl Extreme {
 }
 
 impl Partial for Extreme {
+    fn scale(&mut self, _: u64) {}
+
     fn merge(&mut self, other: Self) {
         match other.best {
             Some(Best::Int(value)) => self.update_i64(value),

@@ -18,6 +18,22 @@ macro_rules! state_lists {
             $($kind(&'s mut $kind),)+
         }
 
+        impl StateMut<'_> {
+            /// Adds what `update` adds to a state like `fresh`, so many times.
+            pub fn update_times(self, fresh: &State, times: u64, update: impl FnOnce(StateMut<'_>)) {
+                match (self, fresh) {
+                    (state, _) if times == 1 => update(state),
+                    $((Self::$kind(state), State::$kind(fresh)) => {
+                        let mut once = fresh.clone();
+                        update(StateMut::$kind(&mut once));
+                        once.scale(times);
+                        state.merge(once);
+                    })+
+                    _ => debug_assert!(false, "states of one function are of one kind"),
+                }
+            }
+        }
+
         impl StateList {
             /// No states yet; they will be of this one's kind.
             pub fn like(state: &State) -> Self {
@@ -79,6 +95,13 @@ macro_rules! state_lists {
                     _ => return Err(StateMismatch),
                 }
                 Ok(())
+            }
+
+            /// See [`Partial::scale`].
+            pub fn scale(&mut self, times: u64) {
+                match self {
+                    $(Self::$kind(states) => states.iter_mut().for_each(|state| state.scale(times)),)+
+                }
             }
 
             /// The states that have the same place as one.

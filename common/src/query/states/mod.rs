@@ -39,6 +39,9 @@ pub trait Partial: Sized {
     /// Adds what another state of the same function knows.
     fn merge(&mut self, other: Self);
 
+    /// Makes it the state that has seen each of its values so many times, at least once.
+    fn scale(&mut self, times: u64);
+
     /// About how much memory the state holds beyond its own size.
     fn memory_bytes(&self) -> usize;
 }

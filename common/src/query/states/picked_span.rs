@@ -70,6 +70,8 @@ impl PickedSpan {
 }
 
 impl Partial for PickedSpan {
+    fn scale(&mut self, _: u64) {}
+
     fn merge(&mut self, other: Self) {
         if let Some(best) = other.best.filter(|best| self.wants(&best.key)) {
             self.best = Some(best);

@@ -14,6 +14,9 @@ pub const EXACT_VALUES: usize = 10_000;
 /// stay exact. Other text is sampled then.
 pub const RELATIVE_ERROR: f64 = super::sketch::RELATIVE_ERROR;
 
+/// A value that counts more often is not kept that often: each row of a block could be a group that holds thousands.
+const MOST_COPIES: u64 = 100;
+
 /// The values so far.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Quantile {
@@ -97,6 +100,17 @@ impl Quantile {
             self.texts.push(value.clone());
             self.spill_if_many();
         }
+    }
+
+    /// Adds what `update` adds to a state, so many times.
+    pub fn update_times(&mut self, times: u64, update: impl FnOnce(&mut Self)) {
+        if times == 1 {
+            return update(self);
+        }
+        let mut once = Self::default();
+        update(&mut once);
+        once.scale(times);
+        self.merge(once);
     }
 
     /// Adds `times` rows that lack the value.
@@ -319,6 +333,23 @@ impl Partial for Quantile {
                 self.spill_if_many();
             }
         }
+    }
+
+    fn scale(&mut self, times: u64) {
+        self.empty *= times;
+        if times == 1 || self.values() == 0 {
+            return;
+        }
+        if self.spilled.is_some() || times > MOST_COPIES || self.values() * times > EXACT_VALUES as u64 {
+            let spilled = self.spill();
+            spilled.numbers.scale(times);
+            spilled.others.scale(times);
+            return;
+        }
+        let copies = times as usize;
+        self.ints = self.ints.repeat(copies);
+        self.floats = self.floats.repeat(copies);
+        self.texts = std::iter::repeat_n(&self.texts, copies).flatten().cloned().collect();
     }
 
     fn memory_bytes(&self) -> usize {

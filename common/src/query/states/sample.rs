@@ -91,6 +91,15 @@ impl Partial for Sample {
             .for_each(|(chance, value)| self.keep(chance, value));
     }
 
+    /// The same texts are a smaller share of more: those with which they are merged are thinned to that share.
+    fn scale(&mut self, times: u64) {
+        if self.seen > 0 && times > 1 {
+            self.seen *= times;
+            self.most /= times;
+            self.kept.iter_mut().for_each(|(chance, _)| *chance /= times);
+        }
+    }
+
     fn memory_bytes(&self) -> usize {
         self.kept.capacity() * (size_of::<(u64, Text)>() + 16) + self.bytes
     }

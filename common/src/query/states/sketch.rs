@@ -213,6 +213,14 @@ impl Partial for Sketch {
         self.positive.merge(other.positive);
     }
 
+    fn scale(&mut self, times: u64) {
+        self.zeros *= times;
+        for buckets in [&mut self.negative, &mut self.positive] {
+            buckets.hits.iter_mut().for_each(|hits| *hits *= times);
+            buckets.total *= times;
+        }
+    }
+
     fn memory_bytes(&self) -> usize {
         (self.negative.hits.capacity() + self.positive.hits.capacity()) * size_of::<u64>()
     }

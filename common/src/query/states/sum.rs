@@ -71,6 +71,12 @@ impl Partial for Sum {
         self.values += other.values;
     }
 
+    fn scale(&mut self, times: u64) {
+        self.whole = self.whole.saturating_mul(times.into());
+        self.rest *= times as f64;
+        self.values *= times;
+    }
+
     fn memory_bytes(&self) -> usize {
         0
     }

@@ -212,3 +212,24 @@ fn quantiles_tell_their_numbers() {
         .sum();
     assert!((below as f64 / 10_500.0 - 1.0).abs() <= 2.0 * RELATIVE_ERROR, "{below}");
 }
+
+#[test]
+fn quantiles_follow_weights_too_large_for_copies() {
+    let mut quantile = Quantile::default();
+    quantile.update_times(1_000_000, |once| once.update_i64(1_000));
+    quantile.update_times(2_000_000, |once| once.update_i64(2_000));
+    (0..5_000).for_each(|_| quantile.update_i64(9_000));
+    for (phi, expected) in [(0.3, 1_000.0), (0.4, 2_000.0), (0.99, 2_000.0), (0.999, 9_000.0)] {
+        let found: f64 = quantile.text(phi).parse().unwrap();
+        assert!((found / expected - 1.0).abs() <= RELATIVE_ERROR, "{phi}: {found}");
+    }
+    assert!(quantile.memory_bytes() < 20_000);
+}
+
+#[test]
+fn texts_that_are_sampled_keep_their_weights() {
+    let mut quantile = Quantile::default();
+    quantile.update_times(200, |once| (0..300).for_each(|_| once.update_text(&"a".into())));
+    (0..20_000).for_each(|_| quantile.update_text(&"b".into()));
+    assert_eq!([0.6, 0.9].map(|phi| quantile.text(phi)), ["a".into(), "b".into()]);
+}

@@ -71,6 +71,8 @@ fn encode_tuple<'v>(values: impl IntoIterator<Item = &'v str>, out: &mut String)
 }
 
 impl Partial for Uniq {
+    fn scale(&mut self, _: u64) {}
+
     fn merge(&mut self, other: Self) {
         if !self.is_full() {
             self.keys.merge(other.keys);

@@ -6,15 +6,15 @@
 use super::judge::{Judge, SpanCells};
 use super::table::TraceSpans;
 use super::{Stage, SummariesQuery, TraceProgram};
-use crate::contract::QueryError;
+use crate::contract::{GreatestWeight, QueryError};
 use crate::query::eval::{ColumnValue, CompiledExpr};
 use crate::query::scalar::Bucket;
 use crate::query::states::{State, StateMut};
 use crate::query::{
-    Column, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, GroupKey, Groups, KeyValue, Order, any_result,
-    first_result,
+    Column, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, GroupKey, Groups, KeyValue, Order, SpanField,
+    any_result, first_result,
 };
-use crate::span::Trace;
+use crate::span::{Trace, weight};
 use crate::time::{TimeRange, UnixNanos};
 use crate::value::AttrValue;
 use serde::{Deserialize, Serialize};
@@ -56,6 +56,8 @@ pub struct SpanGrouping {
     functions: Vec<Option<CompiledExpr>>,
     fresh: Vec<State>,
     of_each: Vec<Field>,
+    /// The place of the weights among the columns of the program; `None` where each span counts once
+    weights: Option<usize>,
 }
 
 /// A field by which spans are grouped.
@@ -80,6 +82,12 @@ impl SpanGroupsQuery {
             groups.place(&[], &fresh);
         }
         groups
+    }
+
+    /// As [`AggregateQuery::is_by_trace`](crate::query::AggregateQuery::is_by_trace).
+    pub fn is_by_trace(&self) -> bool {
+        let trace = Expr::from(Column::Field(SpanField::TraceId));
+        self.by.iter().any(|key| key.of == trace && key.bucket.is_none())
     }
 
     fn new_states(&self) -> Vec<State> {
@@ -113,9 +121,11 @@ impl SpanGrouping {
         };
         let keys = query.by.iter().map(|key| &key.of);
         let fields: Vec<Expr> = query.of_each.iter().map(|field| field.column.clone().into()).collect();
+        let weights = Expr::from(weight::column());
         let read: Vec<&Expr> = keys
             .chain(query.functions.iter().filter_map(|f| f.of.as_ref()))
             .chain(&fields)
+            .chain([&weights])
             .collect();
         let by = query.by.iter().map(|SpanKey { of, bucket }| {
             // Of what is computed, zeros are values.
@@ -128,12 +138,14 @@ impl SpanGrouping {
         });
         let functions = query.functions.iter();
         let program = TraceProgram::new(filter, &stages)?.reading(&read);
+        let weights = program.columns().iter().position(|column| *column == weight::column());
         Ok(Self {
             of_each: query
                 .of_each
                 .iter()
                 .filter_map(|field| Field::new(field, &program))
                 .collect(),
+            weights: weights.filter(|_| !query.is_by_trace()),
             program,
             by: by.collect::<Result<_, QueryError>>()?,
             functions: functions
@@ -148,8 +160,8 @@ impl SpanGrouping {
         &self.program
     }
 
-    /// Adds the spans of a trace.
-    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut Groups) {
+    /// Adds the spans of a trace, each as often as its weight says, which is noted in `greatest`.
+    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut Groups, greatest: &GreatestWeight) {
         let judge = Judge::new(self.program.columns(), spans);
         let mut left: Vec<u32> = self
             .program
@@ -163,6 +175,8 @@ impl SpanGrouping {
         let (mut end, mut key, mut text) = (Vec::new(), Vec::new(), String::new());
         for span in left {
             let cells = judge.cells(span);
+            let weight = weight::of_value(self.weights.and_then(|place| spans.cells(place, span).next()));
+            greatest.note(weight);
             end.clear();
             for (of, part) in &self.by {
                 match first_result(of, &cells) {
@@ -171,39 +185,39 @@ impl SpanGrouping {
                 }
             }
             if self.of_each.is_empty() {
-                self.count(&cells, &end, groups);
+                self.count(&cells, weight, &end, groups);
             }
             for field in &self.of_each {
                 key.clear();
                 if field.write(&judge, span, &mut text, &mut key) {
                     key.extend_from_slice(&end);
-                    self.count(&cells, &key, groups);
+                    self.count(&cells, weight, &key, groups);
                 }
             }
         }
     }
 
     /// Adds a span to the group with a key.
-    fn count(&self, cells: &SpanCells<'_>, key: &[u8], groups: &mut Groups) {
+    fn count(&self, cells: &SpanCells<'_>, weight: u32, key: &[u8], groups: &mut Groups) {
         let place = groups.place(key, &self.fresh);
-        for (number, of) in self.functions.iter().enumerate() {
+        for (number, (of, fresh)) in self.functions.iter().zip(&self.fresh).enumerate() {
             let Some(state) = groups.states_mut(number).and_then(|states| states.get_mut(place)) else {
                 continue;
             };
             match (of, state) {
-                (None, StateMut::Count(count)) => count.add(1),
+                (None, StateMut::Count(count)) => count.add(weight.into()),
                 (None, _) => {}
-                (Some(of), mut state) => {
+                (Some(of), state) => state.update_times(fresh, weight.into(), |mut state| {
                     any_result(of, cells, &mut |value| update(&mut state, value));
-                }
+                }),
             }
         }
     }
 
     /// The same for a trace whose spans are at hand.
-    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut Groups) {
+    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut Groups, greatest: &GreatestWeight) {
         let Ok(()) = self.program.table(&trace.spans).each_trace(|_, spans| {
-            self.add(&spans, range, groups);
+            self.add(&spans, range, groups, greatest);
             Ok::<_, Infallible>(())
         });
     }

@@ -8,7 +8,7 @@ use common::span::{Resource, Scope, Span};
 use common::value::{AttrValue, Attribute};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tests::contract_suite::{Random, World, encode};
+use tests::contract_suite::{Random, World, encode, with_weights};
 use vtselect::logsql::exec::filters::RowFilter;
 use vtselect::logsql::exec::{ExecContext, Flow, Pipeline, Rows};
 use vtselect::logsql::fields::{StreamTexts, span_rows};
@@ -48,6 +48,7 @@ fn one_round(seed: u64, settle: bool) {
     for _ in 0..REQUESTS {
         let count = 1 + world.random.below(80);
         let spans: Vec<Span> = plain(world.spans(count), &all);
+        let spans = if seed % 4 < 2 { with_weights(spans) } else { spans };
         target.write_bytes(ACCOUNT, encode(&spans));
         all.extend(spans);
     }
@@ -55,7 +56,8 @@ fn one_round(seed: u64, settle: bool) {
         target.settle();
     }
     let tenant = TenantId::new(ACCOUNT, 0);
-    let rows = span_rows(&all, &mut StreamTexts::new(tenant));
+    let mut rows = span_rows(&all, &mut StreamTexts::new(tenant));
+    rows.set_weights(all.iter().map(Span::weight).collect());
     for _ in 0..QUERIES {
         let stream = rows.get("_stream_id", world.random.below(rows.len() as u64) as usize);
         let query = random_query(&mut world.random).replace(SOME_STREAM, stream);
@@ -168,7 +170,8 @@ const FIELDS: [&str; 28] = [
 ];
 
 /// Fields whose equal values have equal texts, and which have few of them.
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
+    "trace_id",
     "name",
     "kind",
     "status_code",

@@ -6,6 +6,7 @@ use super::framing::{self, Framing, Item, Malformed};
 use super::reason::{Place, Reason};
 use common::otlp::fast_path::{self, UsualValue};
 use common::otlp::wire::{Field, Fields};
+use common::span::weight::STANDS_FOR;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 
 /// An attribute, event or link that says something has more bytes than this. Storage needs some tens for each, so that a span of
@@ -13,6 +14,9 @@ use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 const SHORTEST_PART: usize = 8;
 /// So few do no harm, whatever they say.
 const FEW_PARTS: usize = 16;
+
+/// `Span.attributes`
+pub(super) const SPAN_ATTRIBUTES: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Checker {
@@ -71,10 +75,10 @@ impl Checker {
         self.few(attributes)
     }
 
-    /// A `Span`.
-    pub(super) fn span(&self, message: &[u8]) -> Result<(), Reason> {
+    /// A `Span`. Gives whether it has a weight, which has to be taken out.
+    pub(super) fn span(&self, message: &[u8]) -> Result<bool, Reason> {
         let (mut trace_id, mut span_id, mut parent): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
-        let mut start = 0;
+        let (mut start, mut has_weight) = (0, false);
         let (mut attributes, mut others) = (0, 0);
         let mut fields = Fields::new(message);
         while let Some(field) = fields.next_field()? {
@@ -86,7 +90,10 @@ impl Checker {
                 6 | 10 | 12 | 14 => drop(field.low32()?),
                 7 => start = field.fixed64()?,
                 8 => drop(field.fixed64()?),
-                9 => self.attribute(&field, &mut attributes)?,
+                SPAN_ATTRIBUTES => {
+                    self.attribute(&field, &mut attributes)?;
+                    has_weight |= is_weight(field.bytes()?);
+                }
                 11 => others += 1 + self.event(field.bytes()?)?,
                 13 => others += 1 + self.link(field.bytes()?)?,
                 15 => status(field.bytes()?)?,
@@ -100,7 +107,8 @@ impl Checker {
             return Err(Reason::MostlyEmpty);
         }
         ids(trace_id, span_id, parent)?;
-        self.started(UnixNanos(start))
+        self.started(UnixNanos(start))?;
+        Ok(has_weight)
     }
 
     /// Gives the number of its attributes.
@@ -235,6 +243,17 @@ impl Checker {
 
 /// A time of today in microseconds, taken for nanoseconds, is less.
 const YEAR: u64 = 365 * NANOS_PER_DAY;
+
+/// Whether a `KeyValue` of a span is its weight.
+#[inline]
+pub(super) fn is_weight(attribute: &[u8]) -> bool {
+    if let Some((key, _)) = fast_path::key_value(attribute) {
+        return key == STANDS_FOR.as_bytes();
+    }
+    let mut fields = Fields::new(attribute);
+    let mut all = std::iter::from_fn(|| fields.next_field().ok().flatten());
+    all.any(|field| field.number == 1 && field.bytes().is_ok_and(|key| key == STANDS_FOR.as_bytes()))
+}
 
 fn ids(trace_id: &[u8], span_id: &[u8], parent: &[u8]) -> Result<(), Reason> {
     let is_id = |bytes: &[u8], len| bytes.len() == len && bytes.iter().any(|byte| *byte != 0);

@@ -1,7 +1,7 @@
-//! Copies a message without its bad spans. Every good span, resource and scope keeps its bytes; only the lengths of
+//! Copies a message without its bad spans, and without weights. All else keeps its bytes; only the lengths of
 //! the groups around a cut change. Unknown groups (wire types 3 and 4) between them are dropped.
 
-use super::check::Checker;
+use super::check::{Checker, SPAN_ATTRIBUTES, is_weight};
 use super::framing::{self, Framing, Malformed};
 use super::reason::Place;
 use common::otlp::write::MessageWriter;
@@ -45,7 +45,26 @@ fn scope_spans(checker: &Checker, group: &[u8], body: &[u8], out: &mut MessageWr
     let open = out.open(framing::ITEMS);
     let mut items = Framing::new(group, body);
     while let Some(item) = items.next_item()? {
-        if item.number != framing::ITEMS || checker.span(item.bytes()?).is_ok() {
+        if item.number != framing::ITEMS {
+            out.raw(item.raw);
+            continue;
+        }
+        match checker.span(item.bytes()?) {
+            Ok(false) => out.raw(item.raw),
+            Ok(true) => without_weight(item.bytes()?, body, out)?,
+            Err(_) => {}
+        }
+    }
+    out.close(open);
+    Ok(())
+}
+
+/// Who may send spans could otherwise let one count for a million.
+fn without_weight(span: &[u8], body: &[u8], out: &mut MessageWriter) -> Result<(), Malformed> {
+    let open = out.open(framing::ITEMS);
+    let mut items = Framing::new(span, body);
+    while let Some(item) = items.next_item()? {
+        if item.number != SPAN_ATTRIBUTES || !is_weight(item.bytes()?) {
             out.raw(item.raw);
         }
     }

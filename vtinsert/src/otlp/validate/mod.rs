@@ -39,6 +39,8 @@ pub struct Validated {
     /// Spans in `otlp`
     pub spans: u64,
     pub rejections: Rejections,
+    /// Whether spans had [weights](common::span::weight), which `otlp` has not
+    pub had_weights: bool,
     /// Whether there are spans under the number that their field had in old versions; nobody looked at them
     pub has_old: bool,
     /// The first `ResourceSpans` that something was cut out of, as it was; empty if nothing was cut
@@ -58,6 +60,7 @@ struct Tally {
     rejections: Rejections,
     /// Whether anything has to be cut out, be it a group without spans
     cut: bool,
+    had_weights: bool,
     has_old: bool,
 }
 
@@ -99,6 +102,7 @@ impl Validator {
             otlp,
             spans: tally.spans,
             rejections: tally.rejections,
+            had_weights: tally.had_weights,
             has_old: tally.has_old,
             cut_from,
         })
@@ -135,7 +139,11 @@ impl Validator {
                 continue;
             }
             match self.checker.span(item.bytes()?) {
-                Ok(()) => tally.spans += 1,
+                Ok(has_weight) => {
+                    tally.spans += 1;
+                    tally.had_weights |= has_weight;
+                    tally.cut |= has_weight;
+                }
                 Err(reason) => {
                     tally.rejections.add(Place::Span, reason, 1);
                     tally.cut = true;

@@ -199,3 +199,24 @@ fn reasons_are_summed_up_in_words() {
         "3 spans: trace id must be 16 bytes, not zero; 1 span: start time is in 1970: times are nanoseconds since then, not seconds or milliseconds"
     );
 }
+
+#[test]
+fn a_weight_is_taken_out_in_any_form_and_the_span_stays() {
+    let (key, twenty) = (common::span::weight::STANDS_FOR.as_bytes(), [3 << 3, 20]);
+    let limits = SpanLimits {
+        max_key_length: key.len(),
+        ..LIMITS
+    };
+    let validate = |body: Vec<u8>| Validator::new(limits, TimeRange::ALL).validate(body.into()).unwrap();
+    let other = wrap(9, &attribute(b"other", &twenty));
+    let without = request(b"", b"", &[good(&other), good(b"")]);
+    let value_first = [wrap(2, &twenty), wrap(1, key)].concat();
+    let second_key = [attribute(b"first", &twenty), wrap(1, key)].concat();
+    for weight in [attribute(key, &twenty), value_first, second_key] {
+        let attributes = [wrap(9, &weight), other.clone(), wrap(9, &weight)].concat();
+        let found = validate(request(b"", b"", &[good(&attributes), good(b"")]));
+        assert_eq!((found.spans, found.rejections.total(), found.had_weights), (2, 0, true));
+        assert_eq!(found.otlp, without);
+    }
+    assert!(!validate(without).had_weights);
+}

@@ -1,6 +1,7 @@
 //! Findings about made-up days, as the store that defines what is right answers for them.
 
 pub(super) mod incidents;
+mod thinned;
 mod world;
 
 use super::reader::longer_than;
@@ -22,6 +23,7 @@ fn with_reader<T>(spans: &[Span], find: impl FnOnce(&Reader<'_>) -> Result<T, Qu
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
     let reader = Reader {
         ask: &|plan: Plan| answer(&plan, spans, &context),
+        weight: context.weight(),
         tenant: TenantId::default(),
         filter: Filter::All,
     };
@@ -155,6 +157,7 @@ fn what_could_not_be_looked_at_is_said() {
     };
     let reader = Reader {
         ask: &of_earlier_release,
+        weight: context.weight(),
         tenant: TenantId::default(),
         filter: Filter::All,
     };

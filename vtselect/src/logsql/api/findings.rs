@@ -55,6 +55,7 @@ async fn respond<A: Send + 'static>(
             let ask = |plan: Plan| engine.whole(plan).map(|(answer, _)| answer).map_err(of_query);
             let reader = &Reader {
                 ask: &ask,
+                weight: engine.limits().weight(),
                 tenant: all.tenant,
                 filter: all.filter,
             };

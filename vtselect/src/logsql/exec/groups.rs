@@ -6,6 +6,11 @@ use std::sync::Arc;
 
 use super::{Rows, Text};
 
+/// Whether rows that are grouped by this field are of one trace. They [count once](common::query::AggregateQuery::is_by_trace) then.
+pub(super) fn names_trace(field: &str) -> bool {
+    field == "trace_id"
+}
+
 /// The values of a column; empty ones where there is no such column.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Values<'a>(&'a [Text]);

@@ -14,6 +14,8 @@ pub(super) struct RowStore {
     columns: Vec<RowColumn>,
     places: HashMap<Text, usize>,
     len: usize,
+    /// Of the rows up to the last one that came with a weight
+    weights: Vec<u32>,
 }
 
 impl RowStore {
@@ -27,10 +29,27 @@ impl RowStore {
         &self.columns
     }
 
+    /// For how many spans a row stands.
+    pub(super) fn weight(&self, row: usize) -> u32 {
+        self.weights.get(row).copied().unwrap_or(1)
+    }
+
+    fn set_weight(&mut self, row: usize, weight: u32) {
+        if weight > 1 && self.weights.len() <= row {
+            self.weights.resize(row + 1, 1);
+        }
+        if let Some(own) = self.weights.get_mut(row) {
+            *own = weight;
+        }
+    }
+
     /// Adds all rows of a block; their numbers follow those that there are.
     pub(super) fn append(&mut self, rows: Rows, account: &mut Account) -> Result<(), ExecError> {
         account.grow(rows.memory_bytes())?;
         let len = self.len + rows.len();
+        if rows.has_weights() {
+            (0..rows.len()).for_each(|row| self.set_weight(self.len + row, rows.weight(row)));
+        }
         for column in rows.columns {
             let place = self.place(&column.name);
             if let Some(own) = self.columns.get_mut(place) {
@@ -78,6 +97,7 @@ impl RowStore {
                 *value = new.clone();
             }
         }
+        self.set_weight(slot, rows.weight(row));
         account.grow(self.row_bytes(slot))?;
         Ok(slot)
     }
@@ -116,6 +136,9 @@ impl RowStore {
                 .map(|column| take(column, numbers))
                 .filter(|column| column.values.iter().any(|value| !value.is_empty()))
                 .collect();
+            if !self.weights.is_empty() {
+                rows.set_weights(numbers.iter().map(|row| self.weight(*row)).collect());
+            }
             finish(&mut rows, i * BLOCK);
             if out(rows)? == Flow::Enough {
                 break;

@@ -18,6 +18,8 @@ pub struct RowColumn {
 pub struct Rows {
     pub columns: Vec<RowColumn>,
     len: usize,
+    /// For how many spans each row stands; empty where all stand for one. No column, so that no pipe drops or changes it
+    weights: Vec<u32>,
 }
 
 impl Rows {
@@ -26,6 +28,7 @@ impl Rows {
         Self {
             columns: Vec::new(),
             len,
+            weights: Vec::new(),
         }
     }
 
@@ -48,6 +51,33 @@ impl Rows {
 
     pub fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// For how many spans a row stands.
+    pub fn weight(&self, row: usize) -> u32 {
+        self.weights.get(row).copied().unwrap_or(1)
+    }
+
+    /// Whether any row may stand for more than one.
+    pub fn has_weights(&self) -> bool {
+        !self.weights.is_empty()
+    }
+
+    pub fn greatest_weight(&self) -> u32 {
+        self.weights.iter().copied().max().unwrap_or(1)
+    }
+
+    /// Sets the weights: one for each row, or none.
+    pub fn set_weights(&mut self, weights: Vec<u32>) {
+        debug_assert!(weights.is_empty() || weights.len() == self.len);
+        self.weights = weights;
+    }
+
+    /// Gives each row the weight of that row of `other` which it is made of.
+    pub fn set_weights_from(&mut self, other: &Self, sources: impl Iterator<Item = usize>) {
+        if other.has_weights() {
+            self.set_weights(sources.map(|row| other.weight(row)).collect());
+        }
     }
 
     /// The values of a column; `None` where no row has it.
@@ -85,12 +115,15 @@ impl Rows {
             let mut flags = keep.iter();
             column.values.retain(|_| flags.next().copied().unwrap_or(false));
         }
+        let mut flags = keep.iter();
+        self.weights.retain(|_| flags.next().copied().unwrap_or(false));
         self.len = keep.iter().filter(|k| **k).count();
     }
 
     /// Keeps the first rows.
     pub fn truncate(&mut self, rows: usize) {
         self.columns.iter_mut().for_each(|column| column.values.truncate(rows));
+        self.weights.truncate(rows);
         self.len = self.len.min(rows);
     }
 
@@ -100,6 +133,7 @@ impl Rows {
         self.columns
             .iter_mut()
             .for_each(|column| drop(column.values.drain(..rows)));
+        self.weights.drain(..rows.min(self.weights.len()));
         self.len -= rows;
     }
 

@@ -4,6 +4,7 @@ use crate::genai;
 use common::query::scalar::{Bucket, BucketSize};
 use common::query::states::{End, Pick, State, StateList};
 use common::query::{AggregateQuery, Column, Function, FunctionKind, GroupKey, Groups, SpanField};
+use common::span::weight;
 
 use super::super::ast::pipes::{GroupBy, Stats};
 use super::super::ast::{FieldPattern, StatsFunc};
@@ -21,6 +22,8 @@ pub struct Grouping {
     pub query: AggregateQuery,
     pub(super) by: Vec<ByField>,
     pub(super) results: Vec<ResultOf>,
+    /// The last function is the sum of the weights, and rows get their mean
+    has_weights: bool,
 }
 
 /// A field of the key.
@@ -84,6 +87,7 @@ impl Grouping {
             query: AggregateQuery { by: keys, functions },
             by,
             results,
+            has_weights: false,
         })
     }
 
@@ -102,7 +106,19 @@ impl Grouping {
             },
             by,
             results: Vec::new(),
+            has_weights: false,
         })
+    }
+
+    /// Where groups are traces, has their rows come with the weights of these.
+    pub(super) fn add_weights(&mut self) {
+        self.has_weights = self.query.is_by_trace();
+        // All spans of a trace have the same. Of the functions that would tell it, a sum has the smallest state.
+        self.query.functions.extend(self.has_weights.then(|| Function {
+            kind: FunctionKind::Sum,
+            columns: vec![weight::column()],
+            condition: None,
+        }));
     }
 
     /// The groups as rows, some at a time, until `out` has enough. `seconds` is what rates are divided by.
@@ -119,8 +135,11 @@ impl Grouping {
         for first in (0..groups.len()).step_by(BLOCK) {
             let numbers = first..groups.len().min(first + BLOCK);
             let states = states.iter_mut();
-            let block = states.map(|states| states.take(numbers.len()).collect()).collect();
+            let block: Vec<Vec<State>> = states.map(|states| states.take(numbers.len()).collect()).collect();
             let mut rows = self.key_rows(&groups, numbers, streams);
+            if let Some(sums) = block.last().filter(|_| self.has_weights) {
+                rows.set_weights(sums.iter().map(mean_weight).collect());
+            }
             self.finish(block, seconds, streams, &mut rows);
             if !out(rows)? {
                 break;
@@ -185,6 +204,14 @@ impl Grouping {
             };
             rows.set(&result.name, texts);
         }
+    }
+}
+
+fn mean_weight(sum: &State) -> u32 {
+    match sum {
+        // Without any weight the mean is no number, which becomes 0.
+        State::Sum(sum) => weight::of_int(sum.mean() as i64),
+        _ => 1,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Answers of rows as rows of texts.
 
-use common::query::{Column, ColumnRows, Projection, RowPart};
+use common::query::{Column, ColumnRows, Projection, RowPart, RowValues};
+use common::span::{Span, weight};
 
 use super::super::exec::{ExecError, Rows, Text};
 use super::super::fields::{Field, StreamTexts, column_texts, span_rows, time_text};
@@ -12,6 +13,8 @@ pub struct Layout {
     columns: Vec<Column>,
     /// The fields, and the place of the first of each one's columns; `None` for whole spans
     fields: Option<Vec<(Text, Field, usize)>>,
+    /// The last column is that of the weights, and rows get these
+    has_weights: bool,
 }
 
 impl Layout {
@@ -20,6 +23,7 @@ impl Layout {
         let mut layout = Self {
             columns: Vec::new(),
             fields: None,
+            has_weights: false,
         };
         let Needed::Fields(names) = needed else {
             return Ok(layout);
@@ -32,6 +36,30 @@ impl Layout {
         }
         layout.fields = Some(fields);
         Ok(layout)
+    }
+
+    /// Asks for the weights of rows, too.
+    pub(super) fn add_weights(&mut self) {
+        self.columns.push(weight::column());
+        self.has_weights = true;
+    }
+
+    /// For how many spans each row of a part stands; none where all stand for one, or nobody counts them.
+    pub fn weights(&self, part: &RowPart) -> Vec<u32> {
+        let weights: Vec<u32> = match part {
+            _ if !self.has_weights => Vec::new(),
+            RowPart::Spans(spans) => spans.iter().map(Span::weight).collect(),
+            RowPart::Columns(part) => match part.columns.last() {
+                Some(RowValues::Values(values)) => {
+                    values.iter().map(|value| weight::of_value(value.as_ref())).collect()
+                }
+                _ => Vec::new(),
+            },
+        };
+        match weights.iter().any(|weight| *weight > 1) {
+            true => weights,
+            false => Vec::new(),
+        }
     }
 
     /// What to ask storage for.

@@ -37,6 +37,31 @@ pub struct Planned<'q> {
 }
 
 impl Planned<'_> {
+    /// Whether a pipe that is left counts rows, or sums their values.
+    pub fn counts_rows(&self) -> bool {
+        self.pipes.iter().any(|pipe| match pipe {
+            Pipe::Uniq(uniq) => uniq.hits.is_some(),
+            Pipe::Stats(_) | Pipe::RunningStats(_) | Pipe::TotalStats(_) | Pipe::Top(_) => true,
+            Pipe::FieldValues(_) | Pipe::FieldNames(_) | Pipe::Facets(_) => true,
+            _ => false,
+        })
+    }
+
+    /// Has rows come with their weights.
+    pub fn add_weights(&mut self) {
+        match (&mut self.source, &mut self.plan.shape) {
+            (Source::Rows(layout), Shape::Rows(rows)) => {
+                layout.add_weights();
+                rows.projection = layout.projection();
+            }
+            (Source::Stats(grouping), Shape::Aggregate(query)) => {
+                grouping.add_weights();
+                query.clone_from(&grouping.query);
+            }
+            _ => {}
+        }
+    }
+
     /// Whether the rows that come out are all those of storage, with all of their fields.
     pub fn is_of_whole_spans(&self) -> bool {
         let whole = matches!(&self.source, Source::Rows(layout) if layout.projection() == Projection::Spans);

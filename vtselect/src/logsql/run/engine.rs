@@ -88,30 +88,33 @@ impl Engine {
 
     /// Runs a query, and gives its rows to `out` until there are no more or `out` has enough. Blocks.
     pub fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, None)
+        self.execute(query, out, Taker::Client)
     }
 
     /// As [`Self::run`]; where the rows are spans as they are stored, they are given to `whole` instead.
     pub fn run_to_spans(&self, query: &Query, out: &mut Out<'_>, whole: &mut OutSpans<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Some(whole))
+        self.execute(query, out, Taker::OfSpans(whole))
     }
 
-    fn execute(&self, query: &Query, out: &mut Out<'_>, whole: Option<&mut OutSpans<'_>>) -> Result<(), ExecError> {
+    fn execute(&self, query: &Query, out: &mut Out<'_>, taker: Taker<'_, '_>) -> Result<(), ExecError> {
         let earlier = at_time_offset(query);
         let query = earlier.as_ref().unwrap_or(query);
         let context = self.context(query);
         let filter = with_values(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
         let filter = self.with_labels(filter)?;
-        let planned = plan(query, &filter, self.0.request.tenant)?;
+        let mut planned = plan(query, &filter, self.0.request.tenant)?;
+        if planned.counts_rows() || matches!(taker, Taker::Query) {
+            planned.add_weights();
+        }
         let mut pipeline = Pipeline::new(planned.pipes, &context)?;
         let input = Input {
             engine: self,
             context: &context,
             planned: &planned,
         };
-        match whole.filter(|_| planned.is_of_whole_spans()) {
-            Some(whole) => input.spans(whole),
-            None => {
+        match taker {
+            Taker::OfSpans(whole) if planned.is_of_whole_spans() => input.spans(whole),
+            _ => {
                 input.push_through(&mut pipeline, out)?;
                 pipeline.finish(out)
             }
@@ -191,8 +194,17 @@ impl Engine {
 
 impl Subqueries for Engine {
     fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        Engine::run(self, query, out)
+        self.execute(query, out, Taker::Query)
     }
+}
+
+/// Who takes the rows of a query.
+enum Taker<'t, 'o> {
+    Client,
+    /// One who takes whole spans where the rows are such
+    OfSpans(&'t mut OutSpans<'o>),
+    /// Another query, which may count them
+    Query,
 }
 
 /// Takes whole spans.
@@ -215,7 +227,10 @@ struct Input<'a> {
 impl Input<'_> {
     fn push_through(&self, pipeline: &mut Pipeline, out: &mut Out<'_>) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
-        let mut push = |rows| pipeline.push(rows, out);
+        let mut push = |rows: Rows| {
+            self.context.query.weight().note(rows.greatest_weight());
+            pipeline.push(rows, out)
+        };
         match &self.planned.source {
             Source::Rows(layout) => self.rows(layout, &mut push),
             Source::Stats(grouping) => self.stats(plan, grouping, &mut push),
@@ -264,6 +279,7 @@ impl Input<'_> {
         let reads_genai_fields = self.planned.reads_genai_fields();
         self.each_row_part(&mut |part| {
             let mut account = Account::beside_pipes(&self.context.query, "a block of rows");
+            let weights = layout.weights(&part);
             let mut rows = match part {
                 RowPart::Spans(spans) if reads_genai_fields => {
                     let mut rows = span_rows(&spans, &mut streams);
@@ -272,6 +288,7 @@ impl Input<'_> {
                 }
                 part => layout.rows(part, &mut streams),
             };
+            rows.set_weights(weights);
             account.grow(rows.memory_bytes())?;
             if let Some(residual) = &residual {
                 let keep = residual.matches(&rows);

@@ -8,6 +8,7 @@ use super::super::read::read;
 use super::super::request::Call;
 use super::super::response::{instant, range, success_with};
 use super::super::session::PromqlSession;
+use crate::http::ESTIMATED;
 use axum::extract::State;
 use axum::response::Response;
 use common::time::UnixNanos;
@@ -20,7 +21,7 @@ const LOOKBACK: Duration = Duration::from_secs(3_600);
 /// Steps that a range may have from its first point in time on, as in Prometheus.
 const MOST_STEPS: u64 = 11_000;
 
-const ESTIMATED: &str =
+const TOO_MANY_LINKS: &str =
     "there are more links of messages than --search.maxLinks: the busiest services' numbers are estimated";
 
 /// A query at one point in time, by default now.
@@ -31,8 +32,8 @@ pub(in super::super) async fn query(State(api): State<Arc<PrometheusApi>>, call:
         count: 1,
         lookback: lookback(&call)?,
     };
-    let (value, warning, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(warning, partial, |out| instant(out, &value, &steps)))
+    let (value, warnings, partial) = answer(api, &call, steps).await?;
+    Ok(success_with(&warnings, partial, |out| instant(out, &value, &steps)))
 }
 
 /// A query at many points in time.
@@ -41,8 +42,8 @@ pub(in super::super) async fn query_range(
     call: Call,
 ) -> Result<Response, ApiError> {
     let steps = steps(&call)?;
-    let (value, warning, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(warning, partial, |out| range(out, value, &steps)))
+    let (value, warnings, partial) = answer(api, &call, steps).await?;
+    Ok(success_with(&warnings, partial, |out| range(out, value, &steps)))
 }
 
 /// What to say of a time at which no span can have started yet. Clocks may differ by less.
@@ -86,7 +87,7 @@ async fn answer(
     api: Arc<PrometheusApi>,
     call: &Call,
     steps: Steps,
-) -> Result<(Value, Option<&'static str>, bool), ApiError> {
+) -> Result<(Value, Vec<&'static str>, bool), ApiError> {
     let program = lower(&read(call.required("query")?)?, steps)?;
     let limit = call.limit()?;
     let mut session = PromqlSession::begin(&api, call).await?;
@@ -94,6 +95,9 @@ async fn answer(
     if let Value::Vector(series) = &mut value {
         series.truncate(limit);
     }
-    let warning = ahead(&steps).or(session.is_estimated().then_some(ESTIMATED));
-    Ok((value, warning, session.end()))
+    let warning = ahead(&steps).or(session.is_estimated().then_some(TOO_MANY_LINKS));
+    let warnings = warning
+        .into_iter()
+        .chain(session.is_of_thinned_days().then_some(ESTIMATED));
+    Ok((value, warnings.collect(), session.end()))
 }

@@ -5,8 +5,9 @@
 //! - The span that is linked to sent the message if it is a producer or of another service. Else it is what the consumer was doing when
 //!   the message came.
 //! - A link to a span that is not stored is no call, as a parent that is not stored makes none.
+//! - Thinning keeps two traces independently: a message between them is seen once in the product of their weights, and counts that often.
 
-use common::contract::{QueryContext, QueryError};
+use common::contract::{GreatestWeight, QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
 use common::query::graph::{Connection, GraphQuery, Measured, Side, links_of_messages, waited};
 use common::query::{Column, Filter, GroupKey, Groups, Predicate, SpanField, TextMatch};
@@ -29,6 +30,7 @@ struct Party {
     start: UnixNanos,
     duration: i64,
     failed: bool,
+    weight: u32,
     service: KeyPart,
     /// Those of the query's other keys that are of its side
     keys: Vec<KeyPart>,
@@ -49,6 +51,7 @@ impl Party {
             start: span.start,
             duration: i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX),
             failed: span.status_code == StatusCode::ERROR,
+            weight: span.weight(),
             service: part(&GroupKey {
                 column: Column::service(),
                 bucket: None,
@@ -73,7 +76,7 @@ impl Party {
 pub(super) struct Receipt {
     message: Message,
     consumer: Arc<Party>,
-    /// For how many it stands
+    /// For how many it stands in the sample that the query takes
     weight: u64,
 }
 
@@ -193,8 +196,8 @@ impl<'r> Senders<'r> {
         }
     }
 
-    /// Adds a call for each receipt whose sender was found.
-    pub(super) fn add_calls(&self, groups: &mut Groups) {
+    /// Adds a call for each receipt whose sender was found, and notes its weight.
+    pub(super) fn add_calls(&self, groups: &mut Groups, greatest: &GreatestWeight) {
         let (fresh, mut key) = (self.what.new_states(), Vec::new());
         for receipt in self.receipts {
             let Some(sender) = self.sender_of(receipt) else {
@@ -211,7 +214,13 @@ impl<'r> Senders<'r> {
                 is_answered: true,
             };
             let group = groups.place(&key, &fresh);
-            self.what.add_call(groups, group, call, receipt.weight);
+            let weight = match receipt.is_within_trace() {
+                true => consumer.weight,
+                false => consumer.weight.saturating_mul(sender.weight),
+            };
+            greatest.note(weight);
+            self.what
+                .add_call(groups, group, call, receipt.weight.saturating_mul(weight.into()));
         }
     }
 

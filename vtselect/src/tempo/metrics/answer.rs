@@ -17,6 +17,7 @@ use super::combine::{by_labels, combined};
 use super::function_answer::FunctionAnswer;
 use super::request::{QueryKind, Request};
 use super::series::{self, Label, LabelValue, Series, keep_largest, total};
+use crate::http::ESTIMATED;
 use common::contract::{QueryContext, QueryError};
 use common::ids::TenantId;
 use common::query::ScanStats;
@@ -134,6 +135,10 @@ impl Answered {
         let message = match (self.partial, self.is_cut) {
             (true, _) => "some storage nodes could not be reached: their spans are missing",
             (false, true) => "there are more series: maxSeries says how many are wanted",
+            // `PARTIAL` would tell clients that something is missing.
+            (false, false) if self.query.weight().is_of_sample() => {
+                return (PartialStatus::Complete, ESTIMATED.to_owned());
+            }
             (false, false) => return (PartialStatus::Complete, String::new()),
         };
         (PartialStatus::Partial, message.to_owned())

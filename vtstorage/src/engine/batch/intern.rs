@@ -4,6 +4,7 @@
 use super::arena::same;
 use super::{CellColumn, Text};
 use common::otlp::wire::WireError;
+use common::span::weight::STANDS_FOR;
 use hashbrown::HashTable;
 use rapidhash::v3::rapidhash_v3;
 
@@ -76,7 +77,7 @@ impl<'a> Interner<'a> {
         let column = match found {
             Some(column) => column,
             None => {
-                if self.columns.len() >= limit.min(MOST) {
+                if self.columns.len() >= limit.min(MOST) && key != STANDS_FOR.as_bytes() {
                     return Ok(None);
                 }
                 let Some(column) = self.add(key, CellColumn::Attr(place()?)) else {

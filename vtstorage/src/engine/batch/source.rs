@@ -11,6 +11,7 @@ use common::otlp::view::{GroupView, OriginView, ValueView};
 use common::otlp::wire::WireError;
 use common::query::{AttrLevel, Column, EventField, LinkField, SpanField};
 use common::span::duration_nanos;
+use common::span::weight::STANDS_FOR;
 use common::value::AttrValue;
 use std::ops::Range;
 
@@ -265,6 +266,11 @@ impl RowSource for BatchRows<'_> {
 
     fn may_be_within(&mut self, column: &Column, _min: f64, _max: f64) -> bool {
         self.may_have(column)
+    }
+
+    fn has_weights(&self) -> bool {
+        let is_weight = |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.batch.bytes(*key) == STANDS_FOR.as_bytes());
+        self.batch.spans.columns.iter().any(is_weight)
     }
 
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError> {

@@ -187,6 +187,9 @@ pub trait RowSource {
     /// False only if it is certain, from statistics alone, that no row has a number within both bounds.
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool;
 
+    /// Whether any row has a [weight](common::span::weight). Nothing is read for that, since weights always have a column of their own.
+    fn has_weights(&self) -> bool;
+
     /// The rows of a trace of `tenant`: contiguous in a block; a head batch gives what covers them.
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError>;
 

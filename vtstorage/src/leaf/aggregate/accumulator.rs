@@ -2,6 +2,7 @@
 
 use super::grouping::Grouping;
 use super::prepared::Aggregation;
+use crate::engine::error::StorageError;
 use common::contract::{QueryContext, QueryError};
 use common::query::Groups;
 use common::query::states::{State, StateList, StateMut};
@@ -75,6 +76,21 @@ impl Accumulator {
         States { all, places }
     }
 
+    /// Adds what `add` adds to an accumulator, so many times.
+    pub(super) fn add_scaled(
+        &mut self,
+        weight: u32,
+        add: impl FnOnce(&mut Self) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        if weight == 1 {
+            return add(self);
+        }
+        let mut once = Self::of(self.groups.pick(&[]), self.fresh.clone());
+        add(&mut once)?;
+        once.groups.scale(weight);
+        Ok(self.merge(once)?)
+    }
+
     /// Notes that states have seen so many spans more.
     pub(super) fn added(&mut self, spans: usize) {
         self.unmeasured = self.unmeasured.saturating_add(spans);
@@ -104,6 +120,10 @@ impl Accumulator {
 
     pub(super) fn groups(&self) -> &Groups {
         &self.groups
+    }
+
+    pub(super) fn groups_mut(&mut self) -> &mut Groups {
+        &mut self.groups
     }
 
     /// The groups, and how much memory is reserved.

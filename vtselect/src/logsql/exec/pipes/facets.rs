@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use super::super::super::ast::pipes;
+use super::super::groups::names_trace;
 use super::super::{Account, ExecContext, ExecError, Flow, Out, Pipe, Rows, Text};
 use common::query::natural_order::compare_values;
 
@@ -21,8 +22,9 @@ impl FacetValues {
     /// Adds the values of a field: a single column, in which each value stands for as many rows as its place in
     /// `times` says. The rows without a value must be there too.
     pub fn add(&mut self, values: &Rows, times: &[u64]) -> Result<(), ExecError> {
-        self.0.rows = times.iter().sum();
-        self.0.add(values, |row| times.get(row).copied().unwrap_or_default())
+        // Those of traces are fewer where they have weights.
+        self.0.rows = self.0.rows.max(times.iter().sum());
+        self.0.add(values, |_, row| times.get(row).copied().unwrap_or_default())
     }
 
     /// The facets of all fields.
@@ -72,8 +74,8 @@ fn compare((a, a_hits): &(&Text, u64), (b, b_hits): &(&Text, u64)) -> Ordering {
 }
 
 impl Facets {
-    /// Adds rows, each of which stands for as many as `times` says.
-    fn add(&mut self, rows: &Rows, times: impl Fn(usize) -> u64) -> Result<(), ExecError> {
+    /// Adds rows, each of which stands for as many as `times` says of it in a field.
+    fn add(&mut self, rows: &Rows, times: impl Fn(&str, usize) -> u64) -> Result<(), ExecError> {
         for column in &rows.columns {
             let field = self
                 .fields
@@ -85,7 +87,7 @@ impl Facets {
                     break;
                 };
                 if let Some(hits) = values.get_mut(value) {
-                    *hits += times(row);
+                    *hits += times(&column.name, row);
                     continue;
                 }
                 let too_many = values.len() as u64 >= self.shape.max_values_per_field;
@@ -93,7 +95,7 @@ impl Facets {
                     *field = None;
                 } else {
                     self.account.grow(value.len() + 48)?;
-                    values.insert(value.clone(), times(row));
+                    values.insert(value.clone(), times(&column.name, row));
                 }
             }
         }
@@ -121,8 +123,9 @@ impl Facets {
 
 impl Pipe for Facets {
     fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
-        self.rows += rows.len() as u64;
-        self.add(&rows, |_| 1)?;
+        let weight = |row: usize| u64::from(rows.weight(row));
+        self.rows += (0..rows.len()).map(weight).sum::<u64>();
+        self.add(&rows, |field, row| if names_trace(field) { 1 } else { weight(row) })?;
         Ok(Flow::More)
     }
 

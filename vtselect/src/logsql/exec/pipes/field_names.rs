@@ -24,7 +24,8 @@ impl FieldNames {
 impl Pipe for FieldNames {
     fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
         for column in &rows.columns {
-            let values = column.values.iter().filter(|value| !value.is_empty()).count() as u64;
+            let filled = column.values.iter().enumerate().filter(|(_, value)| !value.is_empty());
+            let values: u64 = filled.map(|(row, _)| u64::from(rows.weight(row))).sum();
             match self.hits.get_mut(&column.name) {
                 Some(hits) => *hits += values,
                 None if values > 0 => {

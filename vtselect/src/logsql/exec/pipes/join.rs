@@ -56,6 +56,7 @@ impl Join {
 
     fn joined(&self, rows: &Rows, other: &Other, pairs: &[Pair]) -> Rows {
         let mut joined = Rows::new(pairs.len());
+        joined.set_weights_from(rows, pairs.iter().map(|(row, _)| *row));
         joined.columns = rows.columns.iter().map(|column| left_column(column, pairs)).collect();
         for column in other.rows.columns() {
             if !self.shape.by.iter().any(|name| **name == *column.name) {

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::super::super::ast::pipes::{self, RunningFunc};
 use super::super::super::value::{format_float, parse_number, parse_rfc3339};
-use super::super::groups::{Groups, Values};
+use super::super::groups::{Groups, Values, names_trace};
 use super::super::row_store::RowStore;
 use super::super::rows::RowColumn;
 use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
@@ -61,15 +61,17 @@ impl RunningStats {
     /// The values of a function for the rows in this order.
     fn values(&self, func: &RunningFunc, order: &[Vec<usize>]) -> Vec<Text> {
         let mut values = Vec::with_capacity(self.store.len());
+        let is_by_trace = self.shape.by.iter().any(|field| names_trace(field));
+        let weight = |row: usize| if is_by_trace { 1 } else { self.store.weight(row) };
         for rows in order {
             let mut state = RunningValue::new(func, self.store.columns());
             if self.total {
-                rows.iter().for_each(|row| state.update(*row));
+                rows.iter().for_each(|row| state.update(*row, weight(*row)));
                 let value = state.value();
                 values.extend(rows.iter().map(|_| value.clone()));
             } else {
                 values.extend(rows.iter().map(|row| {
-                    state.update(*row);
+                    state.update(*row, weight(*row));
                     state.value()
                 }));
             }
@@ -143,17 +145,18 @@ impl<'s> RunningValue<'s> {
         }
     }
 
-    fn update(&mut self, row: usize) {
+    fn update(&mut self, row: usize, weight: u32) {
         match self.func {
             RunningFunc::Count(_) => {
                 let has_value = self.all_rows || !self.row_values(row).is_empty();
-                self.count += u64::from(has_value);
+                self.count += u64::from(has_value) * u64::from(weight);
             }
             RunningFunc::First(..) | RunningFunc::Last(..) => self.rows.push(row),
             RunningFunc::Max(_) => self.keep_best(row, Ordering::Greater),
             RunningFunc::Min(_) => self.keep_best(row, Ordering::Less),
             RunningFunc::Sum(_) => {
                 for number in self.row_values(row).into_iter().filter_map(|value| parse_number(value)) {
+                    let number = number * f64::from(weight);
                     self.sum = if self.sum.is_nan() { number } else { self.sum + number };
                 }
             }

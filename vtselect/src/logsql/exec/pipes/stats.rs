@@ -2,7 +2,7 @@
 
 use super::super::super::ast::pipes::{self, GroupBy};
 use super::super::super::value::{format_rfc3339, parse_rfc3339};
-use super::super::groups::{Groups, Values};
+use super::super::groups::{Groups, Values, names_trace};
 use super::super::stats::{Columns, State, StatsFunction, function};
 use super::super::{Account, ExecContext, ExecError, Flow, Out, Pipe, Rows, Text};
 use super::Condition;
@@ -19,6 +19,8 @@ pub(super) struct Stats {
     cells: Vec<Vec<Cell>>,
     /// Where the rows of each group are, while a block is divided
     places: Vec<Option<usize>>,
+    /// Of groups that are traces, up to the last one that has a weight
+    weights: Vec<u32>,
     seconds: f64,
     account: Account,
 }
@@ -53,6 +55,7 @@ impl Stats {
             groups: Groups::new(shape.by.len()),
             cells: Vec::new(),
             places: Vec::new(),
+            weights: Vec::new(),
             seconds: context.rate_seconds,
             account,
         })
@@ -90,6 +93,20 @@ impl Stats {
         Ok(grouped)
     }
 
+    /// Where groups are traces, their rows count once, and the row that each becomes has the weight: so who counts those rows counts traces.
+    fn move_weights_to_traces(&mut self, rows: &mut Rows, grouped: &[(usize, Vec<usize>)]) {
+        if !rows.has_weights() || !self.by.iter().any(|by| by.bucket.is_none() && names_trace(&by.field)) {
+            return;
+        }
+        self.weights.resize(self.cells.len(), 1);
+        for (group, members) in grouped {
+            if let Some(weight) = self.weights.get_mut(*group) {
+                *weight = members.iter().map(|row| rows.weight(*row)).fold(*weight, u32::max);
+            }
+        }
+        rows.set_weights(Vec::new());
+    }
+
     fn set_place(&mut self, group: usize, place: Option<usize>) {
         if let Some(own) = self.places.get_mut(group) {
             *own = place;
@@ -122,6 +139,10 @@ impl Stats {
     fn rows(&mut self, groups: &[usize]) -> Rows {
         let names: Vec<String> = self.by.iter().map(|by| by.field.clone()).collect();
         let mut rows = self.groups.rows(&names, groups);
+        if !self.weights.is_empty() {
+            let weight = |group: &usize| self.weights.get(*group).copied().unwrap_or(1);
+            rows.set_weights(groups.iter().map(weight).collect());
+        }
         let mut results = vec![Vec::with_capacity(groups.len()); self.calls.len()];
         for group in groups {
             let cells = self.cells.get_mut(*group).map(std::mem::take).unwrap_or_default();
@@ -141,11 +162,11 @@ impl Cell {
     fn update(
         &mut self,
         function: &dyn StatsFunction,
-        columns: &Columns<'_>,
+        columns: &mut Columns<'_>,
         rows: &[usize],
         account: &mut Account,
     ) -> Result<(), ExecError> {
-        function.update(&mut self.state, columns, rows);
+        columns.by_weight(rows, |columns, rows| function.update(&mut self.state, columns, rows));
         self.rows += rows.len();
         if self.rows < self.measured_at {
             return Ok(());
@@ -160,20 +181,21 @@ impl Cell {
 }
 
 impl Pipe for Stats {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+    fn push(&mut self, mut rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
         let grouped = self.divide(&rows)?;
+        self.move_weights_to_traces(&mut rows, &grouped);
         for (i, call) in self.calls.iter().enumerate() {
             let mask = call.condition.mask(&rows);
-            let columns = call.function.bind(&rows);
+            let mut columns = call.function.bind(&rows);
             for (group, members) in &grouped {
                 let Some(cell) = self.cells.get_mut(*group).and_then(|cells| cells.get_mut(i)) else {
                     continue;
                 };
                 match &mask {
-                    Mask::All => cell.update(&*call.function, &columns, members, &mut self.account)?,
+                    Mask::All => cell.update(&*call.function, &mut columns, members, &mut self.account)?,
                     mask => {
                         let members: Vec<usize> = members.iter().copied().filter(|row| mask.has(*row)).collect();
-                        cell.update(&*call.function, &columns, &members, &mut self.account)?;
+                        cell.update(&*call.function, &mut columns, &members, &mut self.account)?;
                     }
                 }
             }

@@ -4,7 +4,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
 use super::super::super::ast::pipes;
-use super::super::groups::{Groups, Values};
+use super::super::groups::{Groups, Values, names_trace};
 use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
 use super::Counted;
 use common::query::natural_order::{OrderKey, compare_values};
@@ -132,14 +132,18 @@ fn set_hits(shape: &pipes::Top, rows: &mut Rows, hits: impl Iterator<Item = u64>
 }
 
 impl Pipe for Top {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+    fn push(&mut self, mut rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+        if self.shape.by.iter().any(|field| names_trace(field)) {
+            rows.set_weights(Vec::new());
+        }
         let columns = Values::of_all(&rows, &self.shape.by);
         for row in 0..rows.len() {
             let (group, bytes) = self.groups.add(&columns, row);
+            let weight = u64::from(rows.weight(row));
             if let Some(count) = self.counts.get_mut(group) {
-                *count += 1;
+                *count += weight;
             } else {
-                self.counts.push(1);
+                self.counts.push(weight);
                 self.account.grow(bytes + size_of::<u64>())?;
             }
         }

@@ -1,7 +1,7 @@
 //! `uniq`: the distinct values of some fields, in the order of their first row.
 
 use super::super::super::ast::pipes;
-use super::super::groups::{Groups, Values};
+use super::super::groups::{Groups, Values, names_trace};
 use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
 use super::Counted;
 
@@ -38,7 +38,7 @@ impl Uniq {
     }
 
     /// Counts a row; the tuple if it is a new one within the limit.
-    fn count(&mut self, columns: &[Values<'_>], row: usize) -> Result<Option<usize>, ExecError> {
+    fn count(&mut self, columns: &[Values<'_>], row: usize, weight: u64) -> Result<Option<usize>, ExecError> {
         let known = match self.groups.len() == self.limit {
             true => self.groups.find(columns, row).map(|group| (group, 0)),
             false => Some(self.groups.add(columns, row)),
@@ -48,10 +48,10 @@ impl Uniq {
             return Ok(None);
         };
         if let Some(count) = self.counts.get_mut(group) {
-            *count += 1;
+            *count += weight;
             return Ok(None);
         }
-        self.counts.push(1);
+        self.counts.push(weight);
         self.account.grow(bytes + size_of::<u64>())?;
         Ok(Some(group))
     }
@@ -61,7 +61,7 @@ impl Uniq {
         let columns = Values::of_all(rows, &self.by);
         let mut new = Vec::new();
         for row in 0..rows.len() {
-            new.extend(self.count(&columns, row)?);
+            new.extend(self.count(&columns, row, rows.weight(row).into())?);
             if self.over_limit {
                 break;
             }
@@ -122,7 +122,10 @@ pub(super) fn of_counts(
 }
 
 impl Pipe for Uniq {
-    fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+        if self.by.iter().any(|field| names_trace(field)) {
+            rows.set_weights(Vec::new());
+        }
         let new = self.add(&rows)?;
         let full = self.over_limit || self.hits.is_none() && self.groups.len() == self.limit;
         let flow = if self.hits.is_none() && !new.is_empty() {

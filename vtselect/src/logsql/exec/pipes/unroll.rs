@@ -48,6 +48,7 @@ impl Unrolled {
 
     fn into_rows(self, rows: &Rows, by: &[String]) -> Rows {
         let mut unrolled = Rows::new(self.sources.len());
+        unrolled.set_weights_from(rows, self.sources.iter().copied());
         let pick = |column: &RowColumn| RowColumn {
             name: column.name.clone(),
             values: self

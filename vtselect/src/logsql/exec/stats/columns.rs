@@ -11,7 +11,9 @@ use super::super::{Rows, Text};
 #[derive(Debug, Clone)]
 pub struct Columns<'r> {
     list: Vec<Column<'r>>,
-    rows: usize,
+    block: &'r Rows,
+    /// Of the rows that a function is given now
+    weight: u32,
     /// Every field was asked for.
     all: bool,
 }
@@ -50,9 +52,27 @@ impl<'r> Columns<'r> {
         }
         Self {
             list,
-            rows: rows.len(),
+            block: rows,
+            weight: 1,
             all: fields.iter().any(FieldPattern::is_all),
         }
+    }
+
+    /// Calls `visit` with the rows in their order, in runs that have one [weight](Self::weight).
+    pub fn by_weight(&mut self, rows: &[usize], mut visit: impl FnMut(&Self, &[usize])) {
+        let block = self.block;
+        if !block.has_weights() {
+            return visit(self, rows);
+        }
+        for run in rows.chunk_by(|a, b| block.weight(*a) == block.weight(*b)) {
+            self.weight = run.first().map_or(1, |row| block.weight(*row));
+            visit(self, run);
+        }
+    }
+
+    /// For how many spans each row stands. Functions that count or sum multiply by it; those that list or pick values do not.
+    pub(super) fn weight(&self) -> u64 {
+        self.weight.into()
     }
 
     /// The first column; empty if there is none.
@@ -102,11 +122,11 @@ impl<'r> Columns<'r> {
         }
     }
 
-    /// As [`Self::for_each`], for the values that are numbers, durations or sizes.
+    /// As [`Self::for_each`], for the values that are numbers, durations or sizes, and with the weight in how many times they stand there.
     pub(super) fn for_each_number(&self, rows: &[usize], mut visit: impl FnMut(f64, u64)) {
         self.for_each(rows, |value, times| {
             if let Some(number) = parse_number(value) {
-                visit(number, times);
+                visit(number, times * self.weight());
             }
         });
     }
@@ -131,7 +151,7 @@ impl<'r> Columns<'r> {
 
     /// How many rows the block has.
     pub fn rows(&self) -> usize {
-        self.rows
+        self.block.len()
     }
 }
 

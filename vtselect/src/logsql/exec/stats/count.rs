@@ -23,12 +23,11 @@ impl Function for CountRows {
     }
 
     fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        let every = columns.is_all();
-        state.add(if every {
-            rows.len() as u64
-        } else {
-            columns.count_filled(rows)
-        });
+        let counted = match columns.is_all() {
+            true => rows.len() as u64,
+            false => columns.count_filled(rows),
+        };
+        state.add(counted * columns.weight());
     }
 
     fn finish(&self, state: Count, _: f64) -> Text {
@@ -48,7 +47,7 @@ impl Function for CountEmpty {
     }
 
     fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        state.add((rows.len() as u64).saturating_sub(columns.count_filled(rows)));
+        state.add((rows.len() as u64).saturating_sub(columns.count_filled(rows)) * columns.weight());
     }
 
     fn finish(&self, state: Count, _: f64) -> Text {

@@ -20,12 +20,14 @@ impl Function for QuantileOf {
     }
 
     fn update(&self, state: &mut Quantile, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each(rows, |value, times| {
-            if value.is_empty() {
-                state.update_missing(times);
-            } else {
-                (0..times).for_each(|_| state.update_text(value));
-            }
+        state.update_times(columns.weight(), |state| {
+            columns.for_each(rows, |value, times| {
+                if value.is_empty() {
+                    state.update_missing(times);
+                } else {
+                    (0..times).for_each(|_| state.update_text(value));
+                }
+            });
         });
     }
 

@@ -20,8 +20,8 @@ impl Function for Rate {
         Count::default()
     }
 
-    fn update(&self, state: &mut Count, _: &Columns<'_>, rows: &[usize]) {
-        state.add(rows.len() as u64);
+    fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
+        state.add(rows.len() as u64 * columns.weight());
     }
 
     fn finish(&self, state: Count, seconds: f64) -> Text {

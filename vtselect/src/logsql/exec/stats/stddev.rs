@@ -21,7 +21,7 @@ impl Function for StddevOf {
     }
 
     fn update(&self, state: &mut Stddev, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each_number(rows, |number, times| (0..times).for_each(|_| state.update_f64(number)));
+        columns.for_each_number(rows, |number, times| state.update_f64_times(number, times));
     }
 
     fn finish(&self, state: Stddev, _: f64) -> Text {

@@ -20,7 +20,9 @@ impl Function for SumLen {
     }
 
     fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each(rows, |value, times| state.add(value.len() as u64 * times));
+        columns.for_each(rows, |value, times| {
+            state.add(value.len() as u64 * times * columns.weight())
+        });
     }
 
     fn finish(&self, state: Count, _: f64) -> Text {

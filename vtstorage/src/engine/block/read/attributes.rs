@@ -167,7 +167,7 @@ impl BlockRows<'_> {
 }
 
 /// The column an attribute of this table has.
-fn attr_column<'t>(table: &'t TableMeta, key: &str) -> Option<&'t ColumnMeta> {
+pub(super) fn attr_column<'t>(table: &'t TableMeta, key: &str) -> Option<&'t ColumnMeta> {
     let mut columns = table.columns.iter();
     columns.find(|c| matches!(&c.field, Field::Attr(k) if k == key))
 }

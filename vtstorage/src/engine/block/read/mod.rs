@@ -34,6 +34,7 @@ use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, TraceR
 use common::cluster::SlotSet;
 use common::ids::{TenantId, TraceId};
 use common::query::{AttrLevel, Column};
+use common::span::weight::STANDS_FOR;
 use common::value::find_path;
 use std::ops::Range;
 
@@ -169,6 +170,11 @@ impl RowSource for BlockRows<'_> {
                 level: AttrLevel::Scope,
                 key,
             } => self.of_scope(want, &|scope| find_path(&scope.attributes, key).cloned()),
+            // Whatever counts rows asks for these, and the spill need not be read to find none.
+            Column::Attr {
+                level: AttrLevel::Span,
+                key,
+            } if &**key == STANDS_FOR && !self.has_weights() => Ok(None),
             Column::Attr {
                 level: AttrLevel::Span,
                 key,
@@ -185,6 +191,10 @@ impl RowSource for BlockRows<'_> {
 
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool {
         prune::may_be_within(self.header(), column, min, max)
+    }
+
+    fn has_weights(&self) -> bool {
+        attributes::attr_column(&self.header().columns.spans, STANDS_FOR).is_some()
     }
 
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError> {

@@ -7,6 +7,7 @@ use crate::engine::block::layout::{Layout, Shape};
 use crate::engine::codec::IntKind;
 use crate::engine::codec::ints::IntUse;
 use crate::engine::error::StorageError;
+use common::span::weight::STANDS_FOR;
 use hashbrown::{HashMap, HashTable};
 
 /// The most attributes that get a column of their own, whatever the flags say: streams have numbers of 16 bits, and a column takes up
@@ -99,7 +100,7 @@ impl<'a> TableBuilder<'a> {
         if let Some(column) = self.attrs.get(key) {
             return Target::Column(*column);
         }
-        if self.attrs.len() >= self.max_columns {
+        if self.attrs.len() >= self.max_columns && name != STANDS_FOR {
             return Target::Spill;
         }
         let column = self.add(Field::Attr(name.to_owned()));

@@ -74,20 +74,20 @@ impl Counts {
         self.add_count(&key, spans);
     }
 
-    /// Adds the spans of a source that have a field.
-    pub(super) fn add(&mut self, column: &Column, tally: &Tally, ends: &KeyList) {
+    /// Adds the spans of a source that have a field, so many times.
+    pub(super) fn add(&mut self, column: &Column, tally: &Tally, ends: &KeyList, times: u32) {
         if let Some(field) = field_of(column) {
-            self.add_up_to(usize::MAX, &field, tally, ends);
+            self.add_up_to(usize::MAX, &field, tally, ends, times);
         }
     }
 
     /// The same for a field that may have any number of values.
-    pub(super) fn add_unless_too_many(&mut self, column: &Column, tally: &Tally, ends: &KeyList) {
+    pub(super) fn add_unless_too_many(&mut self, column: &Column, tally: &Tally, ends: &KeyList, times: u32) {
         let Some(field) = field_of(column).filter(|field| !self.too_many.contains(field)) else {
             return;
         };
         let known = self.fields.get(&field).copied().unwrap_or_default();
-        let groups = known + self.add_up_to(MAX_GROUPS - known, &field, tally, ends);
+        let groups = known + self.add_up_to(MAX_GROUPS - known, &field, tally, ends, times);
         match groups > MAX_GROUPS {
             true => _ = self.too_many.insert(field),
             false => _ = self.fields.insert(field, groups),
@@ -95,14 +95,14 @@ impl Counts {
     }
 
     /// Gives the weight of the new groups, and stops once that is more than `most`.
-    fn add_up_to(&mut self, most: usize, field: &[u8], tally: &Tally, ends: &KeyList) -> usize {
+    fn add_up_to(&mut self, most: usize, field: &[u8], tally: &Tally, ends: &KeyList, times: u32) -> usize {
         let (mut key, mut added) = (field.to_vec(), 0);
         for pair in &tally.pairs {
             key.truncate(field.len());
             key.extend_from_slice(tally.values.get(pair.value as usize));
             key.extend_from_slice(ends.get(pair.end as usize));
             let before = self.groups.len();
-            self.add_count(&key, pair.spans.into());
+            self.add_count(&key, u64::from(pair.spans) * u64::from(times));
             added += (self.groups.len() - before) * weight(&key);
             if added > most {
                 break;
@@ -122,6 +122,11 @@ impl Counts {
         if let Some(StateMut::Count(count)) = state {
             count.add(spans);
         }
+    }
+
+    /// Lets each span so far count so many times.
+    pub(super) fn scale(&mut self, times: u32) {
+        self.groups.scale(times);
     }
 
     /// Answers for memory that another one has reserved.
@@ -201,8 +206,8 @@ impl Counter for Counts {
     fn add_field(&mut self, column: &Column, tally: &Tally, ends: &KeyList) {
         match FieldValues::told_apart(self.only.clone().as_deref(), column) {
             None => {}
-            Some(None) => self.add_unless_too_many(column, tally, ends),
-            Some(Some(told_apart)) => self.add(column, &tally.only(told_apart, ends.len()), ends),
+            Some(None) => self.add_unless_too_many(column, tally, ends, 1),
+            Some(Some(told_apart)) => self.add(column, &tally.only(told_apart, ends.len()), ends, 1),
         }
     }
 

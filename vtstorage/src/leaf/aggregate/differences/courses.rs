@@ -78,17 +78,22 @@ impl Courses {
         self.shared_bytes.fetch_sub(before, Ordering::Relaxed) - before
     }
 
-    /// All values of all threads, and the courses of the `most` frequent ones.
-    pub(super) fn join(query: &DifferencesQuery, mut threads: Vec<Self>, most: usize) -> Result<Counts, QueryError> {
+    /// All values of all threads, and the courses of the `most` frequent ones. Each has spans of one weight.
+    pub(super) fn join(
+        query: &DifferencesQuery,
+        mut threads: Vec<(u32, Self)>,
+        most: usize,
+    ) -> Result<Counts, QueryError> {
         let (mut all, mut timeless) = (Counts::new(query), HashSet::new());
-        for thread in &mut threads {
+        for (times, thread) in &mut threads {
+            thread.counts.scale(*times);
             all.merge(std::mem::replace(&mut thread.counts, Counts::new(query)))?;
             all.take_over(thread.reserved);
         }
-        for Self { fields, ends, .. } in &threads {
+        for (times, Self { fields, ends, .. }) in &threads {
             for (column, course) in fields {
                 give_way()?;
-                all.add_unless_too_many(column, &course.totals(ends.list()), ends.list());
+                all.add_unless_too_many(column, &course.totals(ends.list()), ends.list(), *times);
                 timeless.extend(course.is_timeless.then(|| column.clone()));
             }
         }
@@ -97,9 +102,9 @@ impl Courses {
         frequent.retain(|field| !timeless.contains(&field.column));
         for field in frequent {
             give_way()?;
-            for Self { fields, ends, .. } in &mut threads {
+            for (times, Self { fields, ends, .. }) in &mut threads {
                 if let Some(course) = fields.get_mut(&field.column) {
-                    all.add(&field.column, &course.only(&field.values), ends.list());
+                    all.add(&field.column, &course.only(&field.values), ends.list(), *times);
                 }
             }
         }
@@ -280,7 +285,7 @@ mod tests {
             add(&mut other, &large, minute, false);
             add(&mut other, &small, minute, false);
         }
-        let all = Courses::join(&query, vec![cramped, other], 1).unwrap();
+        let all = Courses::join(&query, vec![(1, cramped), (1, other)], 1).unwrap();
         let spans = |of: &Column, has_time: bool, is_selected: bool| -> u64 {
             DifferencesQuery::counted(all.groups())
                 .filter(|counted| matches!(&counted.of, CountedOf::Value(column, _) | CountedOf::Other(column) if column == of))

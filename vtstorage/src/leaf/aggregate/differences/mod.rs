@@ -18,7 +18,7 @@ use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::Query;
 use crate::leaf::rows::Reader;
-use crate::leaf::sources;
+use crate::leaf::{sources, weights};
 use common::contract::{QueryContext, QueryError};
 use common::query::{AttrLevel, Column, DifferencesQuery, FieldValues, GroupKey, Groups, KeyList};
 use common::schedule::give_way;
@@ -90,7 +90,8 @@ pub(in crate::leaf) fn count(query: &Arc<Query>, what: Arc<Differing>) -> Result
         all = Courses::join(&what.query, count_sources(query, &what, new)?, most)?;
     } else {
         let new = |what: &Differing| Counts::of_only(&what.query, what.only.clone());
-        for counts in count_sources(query, &what, new)? {
+        for (weight, mut counts) in count_sources(query, &what, new)? {
+            counts.scale(weight);
             all.merge(counts)?;
         }
         all.leave_out_too_many();
@@ -99,50 +100,57 @@ pub(in crate::leaf) fn count(query: &Arc<Query>, what: Arc<Differing>) -> Result
     Ok(all.into_groups())
 }
 
-/// What each thread has counted.
+/// What each thread has counted, of each weight apart: tables have small numbers, which count rows.
 fn count_sources<C: Counter>(
     query: &Arc<Query>,
     what: &Arc<Differing>,
     new: impl Fn(&Differing) -> C + Send + Sync + 'static,
-) -> Result<Vec<C>, StorageError> {
-    let idle: Arc<Mutex<Vec<C>>> = Arc::default();
+) -> Result<Vec<(u32, C)>, StorageError> {
+    let idle: Arc<Mutex<Vec<(u32, C)>>> = Arc::default();
     let (what, done) = (what.clone(), idle.clone());
     sources::for_each(query, sources::within(query)?, move |query, reader| {
-        let known = idle.lock().extract_if(.., |counts| !counts.is_full()).next();
-        let mut counts = known.unwrap_or_else(|| new(&what));
-        let added = what.add(query, reader, &mut counts);
-        counts.account(&query.context)?;
-        // Also where the block is damaged: the query may go on without it.
-        idle.lock().push(counts);
-        added.map(ControlFlow::Continue)
+        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        reader.count(query);
+        for (weight, rows) in weights::divide(query, reader.source(), matching)? {
+            let fits = |(of, counts): &mut (u32, C)| *of == weight && !counts.is_full();
+            let known = idle.lock().extract_if(.., fits).next();
+            let mut counts = known.map_or_else(|| new(&what), |(_, counts)| counts);
+            let added = what.add(query, reader, &rows, &mut counts);
+            counts.account(&query.context)?;
+            // Also where the block is damaged: the query may go on without it.
+            idle.lock().push((weight, counts));
+            added?;
+        }
+        Ok(ControlFlow::Continue(()))
     })?;
     Ok(std::mem::take(&mut *done.lock()))
 }
 
 impl Differing {
-    /// Adds the matching rows of a source.
-    fn add(&self, query: &Query, reader: &mut Reader<'_, '_>, counts: &mut impl Counter) -> Result<(), StorageError> {
-        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
-            return Ok(());
-        };
-        reader.count(query);
-        if matching.is_empty() {
-            return Ok(());
-        }
-        let members = Members::new(&matching);
+    /// Adds rows of a source.
+    fn add(
+        &self,
+        query: &Query,
+        reader: &mut Reader<'_, '_>,
+        matching: &RowSet,
+        counts: &mut impl Counter,
+    ) -> Result<(), StorageError> {
+        let members = Members::new(matching);
         let ends = self.ends(query, reader.source(), &members)?;
         counts.add_all(&ends);
         for level in SHARED {
             give_way()?;
-            let origins = reader.source().origins(level, &matching)?;
+            let origins = reader.source().origins(level, matching)?;
             for (key, tally) in Tally::of_origins(&origins, &members, &ends) {
                 counts.add_field(&Column::Attr { level, key }, &tally, &ends.values);
             }
         }
-        for column in self.own_fields(reader, &matching)? {
+        for column in self.own_fields(reader, matching)? {
             give_way()?;
             if !counts.has_too_many(&column)
-                && let Some(loaded) = reader.source().load(&column, &matching)?
+                && let Some(loaded) = reader.source().load(&column, matching)?
             {
                 let tally = Tally::of_column(&column, loaded, &members, &ends);
                 counts.add_field(&column, &tally, &ends.values);

@@ -17,6 +17,8 @@ pub(super) struct Calls<'s> {
     groups: HashMap<Box<[u32]>, u32>,
     keys: KeyList,
     calls: Vec<CountedCall>,
+    /// Those that stand for others, with their weights
+    weighted: Vec<(CountedCall, u32)>,
     /// For reuse
     key: Vec<u32>,
 }
@@ -34,6 +36,7 @@ impl<'s> Calls<'s> {
             groups: HashMap::new(),
             keys: KeyList::default(),
             calls: Vec::new(),
+            weighted: Vec::new(),
             key: Vec::new(),
         }
     }
@@ -73,7 +76,7 @@ impl<'s> Calls<'s> {
         let message = of_client
             .zip(of_server)
             .filter(|_| call.connection == Connection::Messaging);
-        self.calls.push(CountedCall {
+        let counted = CountedCall {
             group,
             measured: Measured {
                 failed: failed(timed) || failed(of_server),
@@ -82,7 +85,11 @@ impl<'s> Calls<'s> {
                 wait: message.map(|(sender, consumer)| waited(sender.start, sender.duration, consumer.start)),
                 is_answered: of_server.is_some(),
             },
-        });
+        };
+        match of_call.weight {
+            None => self.calls.push(counted),
+            Some(weight) => self.weighted.push((counted, weight.get())),
+        }
     }
 
     /// The number of the group with the key that was made last.
@@ -104,8 +111,21 @@ impl<'s> Calls<'s> {
         group
     }
 
-    /// Adds what the calls say to the states of their groups.
-    pub(super) fn add_to(self, all: &mut Accumulator) {
+    /// Adds what the calls say to the states of their groups, and gives their greatest weight.
+    pub(super) fn add_to(self, all: &mut Accumulator) -> u32 {
+        let mut greatest = 1;
+        for (call, weight) in &self.weighted {
+            let place = all.place(self.keys.get(call.group as usize));
+            self.what
+                .add_call(all.groups_mut(), place, call.measured, u64::from(*weight));
+            greatest = greatest.max(*weight);
+        }
+        all.added(self.weighted.len());
+        self.add_single_calls(all);
+        greatest
+    }
+
+    fn add_single_calls(self, all: &mut Accumulator) {
         let mut counts = vec![0; self.keys.len()];
         for call in &self.calls {
             if let Some(count) = counts.get_mut(call.group as usize) {

@@ -8,11 +8,13 @@ use crate::engine::rows::{Loaded, RowSet, RowSource, Values as Loads};
 use crate::leaf::aggregate::coded::Coded;
 use crate::leaf::aggregate::columns::ColumnData;
 use crate::leaf::aggregate::members::Members;
+use crate::leaf::weights;
 use common::query::graph::{GraphQuery, Node, Parent};
 use common::query::{Column, GroupKey, SpanField};
 use common::span::{SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::AttrValue;
+use std::num::NonZeroU32;
 
 /// What is known of a span beyond its place among others.
 #[derive(Clone, Copy, Default)]
@@ -21,6 +23,8 @@ pub(super) struct Fact {
     pub(super) duration: i64,
     /// Known only where waits are asked for
     pub(super) start: UnixNanos,
+    /// Where it stands for others, too
+    pub(super) weight: Option<NonZeroU32>,
     pub(super) failed: bool,
     /// Its call counts: it matches the filter and lies in the time range
     pub(super) counts: bool,
@@ -99,6 +103,11 @@ impl Spans {
             set_facts(facts, source, &members, SpanField::Start, |fact, start| {
                 fact.start = UnixNanos(start.cast_unsigned());
             })?;
+        }
+        for (row, weight) in weights::above_one(source, want)? {
+            if let Some(fact) = members.place(row).and_then(|place| facts.get_mut(place)) {
+                fact.weight = NonZeroU32::new(weight);
+            }
         }
         for number in 0..self.by.len() {
             let Some(key) = self.by.get(number).cloned() else {

@@ -218,7 +218,7 @@ impl<'q> Whole<'q> {
                 calls.add(&call, |place| trace.get(place as usize).copied().unwrap_or(usize::MAX));
             });
         }
-        calls.add_to(all);
+        self.query.context.weight().note(calls.add_to(all));
         self.query.context.release(self.reserved);
         Ok(())
     }

@@ -15,10 +15,10 @@ use super::members::Members;
 use super::prepared::Aggregation;
 use super::update::update;
 use crate::engine::error::StorageError;
-use crate::engine::rows::RowSource;
+use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::ColumnReuse;
 use crate::leaf::query::Query;
-use crate::leaf::sources;
+use crate::leaf::{sources, weights};
 use common::contract::QueryError;
 use common::ids::TraceId;
 use common::query::traces::{Choice, SpanFunction, SpanGroupsQuery, SpanKey, Stage};
@@ -89,11 +89,22 @@ impl Rooted {
         let matching = self
             .condition
             .narrow(source, &roots, roots.rows_where(candidates, |_| true))?;
-        if matching.is_empty() {
-            return Ok(());
+        for (weight, rows) in weights::divide_for_groups(query, source, matching)? {
+            all.add_scaled(weight, |all| self.add_rows(source, &roots, &rows, all))?;
         }
-        let members = Members::new(&matching);
-        let keys = self.keys.iter().map(|key| key.coded(source, &roots, &members));
+        Ok(all.account(&query.context)?)
+    }
+
+    /// Adds each of the rows once.
+    fn add_rows(
+        &self,
+        source: &mut dyn RowSource,
+        roots: &SourceRoots,
+        rows: &RowSet,
+        all: &mut Accumulator,
+    ) -> Result<(), StorageError> {
+        let members = Members::new(rows);
+        let keys = self.keys.iter().map(|key| key.coded(source, roots, &members));
         let grouping = Grouping::of_keys(keys.collect::<Result<_, _>>()?, members.len);
         let places = all.places(&grouping);
         let what = &self.functions;
@@ -106,7 +117,7 @@ impl Rooted {
             update(function, &columns, &grouping, None, &mut all.states(number, &places));
         }
         all.added(members.len);
-        Ok(all.account(&query.context)?)
+        Ok(())
     }
 }
 

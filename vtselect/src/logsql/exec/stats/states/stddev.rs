@@ -9,15 +9,16 @@ pub struct Stddev {
 }
 
 impl Stddev {
-    /// Adds a number; what is not a number does not count.
-    pub fn update_f64(&mut self, value: f64) {
+    /// Adds a number so many times; what is not a number does not count.
+    pub fn update_f64_times(&mut self, value: f64, times: u64) {
         if value.is_nan() {
             return;
         }
-        self.values += 1;
+        self.values += times;
         let delta = value - self.mean;
-        self.mean += delta / self.values as f64;
-        self.squares += delta * (value - self.mean);
+        // In this order the first value is the mean exactly, so that rounding cannot make the squares negative.
+        self.mean += delta / (self.values as f64 / times as f64);
+        self.squares += delta * (value - self.mean) * times as f64;
     }
 
     /// The standard deviation of the values as the whole population; not a number when there was no value.
