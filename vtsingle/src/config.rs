@@ -9,6 +9,7 @@ use common::tls::OtlpGrpcTlsConfig;
 use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
 use vtselect::SelectConfig;
 use vtstorage::StorageConfig;
+use vtstorage::node::OldDaysConfig;
 use vtstorage::node::snapshots::SnapshotConfig;
 
 /// All flags of the single node.
@@ -43,6 +44,8 @@ pub struct SingleConfig {
     pub storage: StorageConfig,
     #[command(flatten, next_help_heading = "Storage")]
     pub snapshots: SnapshotConfig,
+    #[command(flatten, next_help_heading = "Bucket")]
+    pub old_days: OldDaysConfig,
     #[command(flatten, next_help_heading = "Queries")]
     pub select: SelectConfig,
     #[command(flatten, next_help_heading = "Tenants")]

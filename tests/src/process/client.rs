@@ -79,9 +79,9 @@ impl Client {
         answer.status() == 200 && answer.headers().contains_key("x-partial-response")
     }
 
-    /// Status and body of a GET, when there is an answer at all.
+    /// Status and body of a GET, when there is an answer at all, and it does not break off.
     pub fn try_get(&self, path: &str) -> Option<(u16, String)> {
-        self.asking(path).call().ok().map(|answer| read(Ok(answer)))
+        try_read(self.asking(path).call().ok()?).ok()
     }
 
     /// The JSON that a GET answers with status 200.
@@ -143,14 +143,11 @@ fn trusting(pem: &str) -> ureq::tls::TlsConfig {
 }
 
 fn read(answer: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> (u16, String) {
-    let mut answer = answer.expect("an answer");
+    try_read(answer.expect("an answer")).expect("a body")
+}
+
+fn try_read(mut answer: ureq::http::Response<ureq::Body>) -> Result<(u16, String), ureq::Error> {
     let status = answer.status().as_u16();
-    let body = answer
-        .body_mut()
-        .with_config()
-        .limit(1 << 30)
-        .lossy_utf8(true)
-        .read_to_string()
-        .expect("a body");
-    (status, body)
+    let body = answer.body_mut().with_config().limit(1 << 30).lossy_utf8(true);
+    Ok((status, body.read_to_string()?))
 }

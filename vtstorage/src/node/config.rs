@@ -1,5 +1,6 @@
 //! The flags of `vtstorage`: those of its parts, and where it listens.
 
+use super::bucket::OldDaysConfig;
 use super::snapshots::SnapshotConfig;
 use crate::cluster::ClusterConfig;
 use crate::engine::store::StorageConfig;
@@ -39,6 +40,8 @@ pub struct StorageNodeConfig {
     pub snapshots: SnapshotConfig,
     #[command(flatten, next_help_heading = "Storage")]
     pub server: ServerConfig,
+    #[command(flatten, next_help_heading = "Bucket")]
+    pub old_days: OldDaysConfig,
     #[command(flatten)]
     pub logger: LoggerConfig,
 }

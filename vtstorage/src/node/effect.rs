@@ -19,6 +19,8 @@ pub(super) struct Stock<'a> {
     /// 0 where days are deleted at once
     pub(super) bin_period: Period,
     pub(super) is_cluster: bool,
+    /// There are days in a bucket, which `spans_of` counts whole
+    pub(super) has_bucket: bool,
     /// Those with days of their own
     pub(super) tenants: Arc<ListedTenants>,
     /// Counts what this store has of some days, of tenants with the general retention
@@ -32,6 +34,7 @@ impl<'a> Stock<'a> {
             bin: engine.bin(),
             bin_period: engine.bin_period(),
             is_cluster: false,
+            has_bucket: !engine.bucket_days().days.is_empty(),
             tenants: engine.listed_tenants(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
@@ -46,6 +49,7 @@ impl<'a> Stock<'a> {
                 false => Period::from_secs(0),
             },
             is_cluster: true,
+            has_bucket: !state.bucket.days.is_empty(),
             tenants: state.tenants.clone(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
@@ -62,6 +66,10 @@ impl<'a> Stock<'a> {
 
     /// Of a limit of the disk that leaves room from this day on.
     pub(super) fn of_limit(&self, day: u32) -> String {
+        if self.has_bucket {
+            return "No day is deleted for it while there are days in the bucket. A lower --bucket.after makes room."
+                .into();
+        }
         let losing = self.named(|own| own.policy.retention_days.is_some() && own.first_day < day);
         let listed = losing.map(|losing| {
             let day = Date(day);
@@ -140,8 +148,10 @@ impl<'a> Stock<'a> {
 
     fn will_be_deleted(&self, days: Range<u32>, when: &str) -> String {
         let spans = (self.spans_of)(days);
+        let bucket = if self.has_bucket { " or in the bucket" } else { "" };
         match self.is_cluster {
-            true => format!("will be deleted on all storage nodes{when}, {spans} of them on this one."),
+            true => format!("will be deleted on all storage nodes{when}, {spans} of them on this one{bucket}."),
+            false if self.has_bucket => format!("will be deleted{when}: {spans} of them are on the disk{bucket}."),
             false => format!("will be deleted{when}: {spans} of them are stored."),
         }
     }

@@ -348,6 +348,7 @@ mod tests {
             bin: before.bin.clone(),
             bin_period,
             is_cluster: true,
+            has_bucket: false,
             tenants: before.tenants.clone(),
             spans_of: Box::new(|days| 17 * days.len() as u64),
         };

@@ -11,6 +11,11 @@ use std::sync::Arc;
 
 /// Gives up days for want of room.
 pub(super) fn keep_from(state: &mut ClusterState, day: u32) -> Result<Vec<Event>, Refused> {
+    // Older days would go with it, which take no room on any disk.
+    if !state.bucket.days.is_empty() {
+        let why = "no day is given up for a disk while there are days in the bucket";
+        return Err(Refused::BadBucket(why.to_owned()));
+    }
     match state.today {
         Some(today) if day > today.saturating_add(1) => Err(wrong_day(day, today)),
         Some(_) => {

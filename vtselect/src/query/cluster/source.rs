@@ -58,7 +58,9 @@ impl SpanSource for ClusterSource {
                 keep_rows: self.keep_rows,
             },
         };
-        let extent = asked(&plan, asker.first_state().await?.settings.slots);
+        let state = asker.first_state().await?;
+        asker.out.context.begin_under(state.version);
+        let extent = asked(&plan, state.settings.slots);
         let mut task = JoinSet::new();
         task.spawn(async move {
             let out = asker.out.clone();

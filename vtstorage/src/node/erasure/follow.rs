@@ -36,10 +36,9 @@ impl NodeEraser {
         tokio::join!(self.make_passes(), self.keep_books());
     }
 
-    /// The orders in force that the store has not carried out to the end.
-    fn pending<'e>(&self, erasures: &'e Erasures) -> impl Iterator<Item = &'e Erasure> {
-        let is_pending = |erasure: &&Erasure| self.engine.erasure_step(erasure.order.id) != Some(ErasureStep::Clean);
-        erasures.in_force().filter(is_pending)
+    /// Whether the store has not carried an order out to the end.
+    fn is_on_disk(&self, erasure: &Erasure) -> bool {
+        self.engine.erasure_step(erasure.order.id) != Some(ErasureStep::Clean)
     }
 
     async fn make_passes(&self) {
@@ -47,7 +46,8 @@ impl NodeEraser {
         loop {
             sleep(LOOK).await;
             let Some(agreed) = self.ledger.agreed() else { continue };
-            let pending: Vec<Erasure> = self.pending(&agreed.erasures).cloned().collect();
+            let pending = agreed.erasures.in_force().filter(|of| self.is_on_disk(of));
+            let pending: Vec<Erasure> = pending.cloned().collect();
             if pending.is_empty() {
                 continue;
             }
@@ -95,7 +95,8 @@ impl NodeEraser {
         let mut unordered = BTreeMap::new();
         loop {
             if let Some(agreed) = self.ledger.agreed() {
-                gauge!("vt_erasures_pending").set(self.pending(&agreed.erasures).count() as f64);
+                let is_pending = |of: &&Erasure| self.is_on_disk(of) || self.awaits_bucket(of);
+                gauge!("vt_erasures_pending").set(agreed.erasures.in_force().filter(is_pending).count() as f64);
                 gauge!("vt_erasures_in_force").set(agreed.erasures.in_force().count() as f64);
                 let ended = self.ended(&agreed.erasures, &mut unordered);
                 if !ended.is_empty()
@@ -140,6 +141,7 @@ impl NodeEraser {
             return None;
         }
         let untold = agreed.erasures.in_force().filter(|of| !of.done_by.contains(&node));
+        let untold = untold.filter(|of| !self.awaits_bucket(of));
         let mut ids: Vec<ErasureId> = untold.map(|of| of.order.id).collect();
         ids.retain(|id| self.engine.erasure_step(*id) == Some(ErasureStep::Clean));
         if !ids.is_empty() {

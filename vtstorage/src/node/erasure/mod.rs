@@ -11,7 +11,9 @@ use crate::engine::store::Engine;
 use crate::transfer::Route;
 use async_trait::async_trait;
 use bytes::Bytes;
-use common::cluster::{ClusterState, Eraser, ErasureChange, ErasureId, ErasureOrder, ErasureReport, ErasureStep};
+use common::cluster::{
+    ClusterState, Eraser, Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureProgress, ErasureReport, ErasureStep,
+};
 use common::contract::{QueryError, WriteError};
 use common::erasure::{ErasureList, sha256};
 use ledger::{Alone, InCluster, Ledger};
@@ -58,6 +60,30 @@ impl NodeEraser {
         })
     }
 
+    /// Whether this node has yet to make sure that the bucket has nothing of an order. It is not done before that.
+    fn awaits_bucket(&self, erasure: &Erasure) -> bool {
+        !erasure.done_by.contains(&self.ledger.id()) && !self.engine.is_bucket_free_of(erasure.number)
+    }
+
+    /// What there is to say of the bucket, once the disk is clean.
+    fn add_bucket(&self, erasure: &Erasure, progress: &mut ErasureProgress) {
+        if self.awaits_bucket(erasure) {
+            progress.step = ErasureStep::Closed;
+            progress.trouble = self.engine.bucket_report().and_then(|report| report.trouble);
+            return;
+        }
+        let days = self.engine.bucket_days();
+        let folders: Vec<&str> = days.foreign_folders(&erasure.order.days).into_iter().collect();
+        if !folders.is_empty() {
+            let left = format!(
+                "no query finds it, but it may still be in another store's folder of the bucket, which is never changed: {}",
+                folders.join(", ")
+            );
+            let said = progress.trouble.take().into_iter().chain([left]);
+            progress.trouble = Some(said.collect::<Vec<_>>().join("; "));
+        }
+    }
+
     /// Refuses reads while an order counts as done and this node has not done it.
     pub(super) fn allow_reads(&self, state: &ClusterState) -> Result<(), QueryError> {
         match self.engine.overdue_erasure(&state.erasures) {
@@ -81,6 +107,8 @@ impl Eraser for NodeEraser {
             let progress = progress.entry(erasure.order.id).or_default();
             if progress.step < ErasureStep::Clean {
                 progress.trouble.clone_from(&trouble);
+            } else {
+                self.add_bucket(erasure, progress);
             }
         }
         Ok(ErasureReport {

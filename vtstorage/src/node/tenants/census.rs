@@ -57,6 +57,11 @@ impl Census {
         Self { tenants, doubt }
     }
 
+    /// A day that the disks still have, too, counts once.
+    pub(super) fn add_bucket(&mut self, tenant: TenantId, days: &DayStocks) {
+        self.tenants.entry(tenant).or_default().extend(days);
+    }
+
     pub(super) fn of(&self, tenant: TenantId) -> &DayStocks {
         self.tenants.get(&tenant).unwrap_or(&NOTHING)
     }

@@ -102,8 +102,19 @@ impl TenantKeeper {
         Ok(())
     }
 
-    /// What these tenants store.
+    /// What these tenants store, on the disks and in the bucket.
     pub(super) async fn census(&self, tenants: Vec<TenantId>) -> Result<Census, KeeperError> {
+        let mut census = self.census_of_disks(tenants.clone()).await?;
+        let in_bucket = self.engine.bucket_findings(|found| found.stocks.clone());
+        for tenant in tenants {
+            if let Some(days) = in_bucket.get(&tenant) {
+                census.add_bucket(tenant, days);
+            }
+        }
+        Ok(census)
+    }
+
+    async fn census_of_disks(&self, tenants: Vec<TenantId>) -> Result<Census, KeeperError> {
         if tenants.is_empty() {
             return Ok(Census::default());
         }

@@ -6,6 +6,7 @@ use crate::engine::store::control::own_bin::OwnBin;
 use crate::engine::store::control::own_tenants;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
+use crate::engine::store::policy::editions::Sight;
 use common::cluster::{BinFigures, BinTime, GeneralDays, ListedTenants, Lot};
 use common::ids::TenantId;
 use common::time::UnixNanos;
@@ -82,7 +83,7 @@ impl StoreInner {
 
     fn settle_bin(&self, own: &mut OwnBin) {
         let by_age = self.window_of(self.retention.period()).first_day;
-        own.follow(by_age, self.heads.view().oldest_day(), self.day.today());
+        own.follow(by_age, self.oldest_day_anywhere(), self.day.today());
         let period = self.config.retention_bin_period.as_duration();
         own.age((self.environment.uptime)(), period, (self.environment.now)());
         self.retention_floor
@@ -90,10 +91,16 @@ impl StoreInner {
     }
 
     /// How many spans there are of each of these days that has any, whether it is shown or not: of tenants with the general retention.
+    /// Of days that lie in the bucket alone, those of all tenants and nodes count.
     pub(crate) fn spans_by_day(&self, days: &Range<u32>) -> BTreeMap<u32, u64> {
         let (listed, mut by_day) = (self.retention_floor.tenants(), BTreeMap::new());
         for ((_, day), spans) in self.spans_by_tenant_and_day(days, |tenant| listed.retention_of(tenant).is_none()) {
             *by_day.entry(day).or_default() += spans;
+        }
+        let bucket = self.moved.days();
+        let only_there = bucket.days.range(..bucket.on_disks_from);
+        for (day, moved) in only_there.filter(|(day, _)| days.contains(day)) {
+            by_day.insert(*day, moved.size().spans);
         }
         by_day
     }
@@ -104,7 +111,7 @@ impl StoreInner {
         days: &Range<u32>,
         counts: impl Fn(TenantId) -> bool,
     ) -> BTreeMap<(TenantId, u32), u64> {
-        let (view, mut spans) = (self.heads.view(), BTreeMap::new());
+        let (view, mut spans) = (self.view_for(Sight::Fullest), BTreeMap::new());
         let within = view.partitions().filter(|partition| days.contains(&partition.day));
         for block in within.flat_map(|partition| &partition.blocks) {
             let (summary, superseded) = (&block.summary, block.superseded.len() as u64);

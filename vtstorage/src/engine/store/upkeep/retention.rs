@@ -20,7 +20,7 @@ impl StoreInner {
     pub(super) fn is_retention_urgent(&self) -> bool {
         let disk = *self.disk.lock();
         self.retention_floor.take_change()
-            || self.has_days_before(self.retention_floor.gone_before())
+            || self.has_days_before(self.first_day_on_disk())
             || self.needed_of_bin(disk) > 0
     }
 
@@ -47,10 +47,10 @@ impl StoreInner {
     }
 
     fn drop_gone_days(&self) -> Result<(), StorageError> {
-        let first = self.retention_floor.gone_before();
+        let first = self.first_day_on_disk();
         let days: Vec<u32> = self.heads.partitions().range(..first).map(|(day, _)| *day).collect();
         for day in days {
-            tracing::info!(day = %Date(day), "dropping a day: it is no longer kept");
+            tracing::info!(day = %Date(day), "dropping a day: it is no longer kept on the disk");
             self.drop_day(day)?;
         }
         // Also of days without files here: they were given up to be fetched anew, or dropped when the process was stopped.
@@ -98,6 +98,10 @@ impl StoreInner {
             true => self.beyond_limits(usage, limits.held)?,
             false => Vec::new(),
         };
+        if !self.moved.days().days.is_empty() {
+            self.keep_days_for_bucket(!surplus.is_empty());
+            return Ok(());
+        }
         let (binned, mut shown): (Vec<u32>, Vec<u32>) = surplus.into_iter().partition(|day| *day < usage.first_shown);
         let last_binned = binned.last().copied().max(usage.last_of_bin_to_free(needed));
         let mut bin_before = last_binned.map(|last| last.saturating_add(1));
@@ -121,6 +125,19 @@ impl StoreInner {
         }
         self.give_up_days(&shown, limits.held, disk)?;
         self.drop_gone_days()
+    }
+
+    /// Days go oldest first, so to give up one on the disk would delete all in the bucket, and those of its bin. That frees nothing: days
+    /// make room by being moved, and a disk that fills before that refuses spans.
+    fn keep_days_for_bucket(&self, is_beyond_limit: bool) {
+        self.retention_floor.ask_for_room(None, None);
+        if is_beyond_limit {
+            metrics::gauge!("vt_retention_blocked").set(1.0);
+            tracing::warn!(
+                "more disk space is used than the flags allow, and no day is deleted for it while there are days in the bucket: \
+                 lower --bucket.after"
+            );
+        }
     }
 
     /// Whether days that some tenants see take space for spans that other tenants do not see any more.

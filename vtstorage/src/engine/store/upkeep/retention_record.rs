@@ -51,7 +51,7 @@ impl StoreInner {
     /// By how many days the oldest spans are behind the day that age is counted from; `None` without spans.
     fn oldest_age(&self) -> Option<u64> {
         let today = self.day.today()?;
-        let oldest = self.heads.view().oldest_day()?;
+        let oldest = self.oldest_day_anywhere()?;
         Some(today.saturating_sub(oldest).into())
     }
 }

@@ -1,0 +1,208 @@
+//! The days that lie in a bucket, as all nodes agree on them. A store that is alone keeps the same record.
+//!
+//! Days move in order, once they are closed and final. Each node writes some of its slots of a day, and tells what it has of all of them.
+//! With the last one that agrees, the day is in the bucket. The disks let go of it some time later, and always keep the newest such day:
+//! so a query of later days has the traces whole that began on it, without the bucket.
+
+use crate::cluster::{NodeId, SlotDigest, SlotSet};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Days count from 1970-01-01, UTC.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct BucketDays {
+    pub home: Option<BucketHome>,
+    /// Those that have spans
+    pub days: BTreeMap<u32, MovedDay>,
+    /// Earlier days are in the bucket, or have no spans
+    pub moved_before: u32,
+    /// Queries read earlier days from the bucket, and no others
+    pub read_before: u32,
+    /// The disks keep no earlier day
+    pub on_disks_from: u32,
+    /// What `read_before` was until each version of the state at which it rose, as far as the disks still have those days
+    pub earlier: BTreeMap<u64, u32>,
+    /// The last version that was taken out of `earlier`
+    pub forgotten: u64,
+    /// No day has anything of the erasures up to this number
+    pub erased: u64,
+    /// Counts the jobs. What a job writes bears its number, so that the objects of dead ones are known as such
+    pub generation: u64,
+    pub job: Option<BucketJob>,
+    /// How many moves in a row have failed, and why the last one did
+    pub failures: Option<(u32, String)>,
+}
+
+/// Where a store writes. It deletes nowhere else.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BucketHome {
+    pub url: String,
+    pub folder: String,
+    /// The cluster, or the data directory of a store that is alone. What is restored from its backup is another store
+    pub store: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MovedDay {
+    /// No two have a slot in common
+    pub runs: Vec<MovedRun>,
+    pub origin: DayOrigin,
+}
+
+/// Whose folder the objects of a day were written to.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum DayOrigin {
+    Own,
+    /// Of the store that this one is a copy of
+    Inherited(String),
+    /// Of a store that an operator has named
+    Adopted(String),
+}
+
+/// Some slots of a day.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MovedRun {
+    pub slots: SlotSet,
+    /// The name of what lists its objects, and the checksum of that
+    pub manifest: String,
+    pub checksum: u64,
+    pub spans: u64,
+    pub bytes: u64,
+}
+
+/// What writes to the bucket. There is one at a time.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BucketJob {
+    /// The number of the last erasure when it began
+    pub erasure: u64,
+    /// `None` where the leader writes days anew
+    pub moving: Option<Moving>,
+}
+
+/// One attempt of all nodes at a day.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Moving {
+    pub day: u32,
+    /// Those that have yet to tell, each with the slots that it is to write
+    pub awaited: BTreeMap<NodeId, SlotSet>,
+    pub runs: Vec<MovedRun>,
+    /// By slot, what its first replica has told
+    pub digests: BTreeMap<u16, SlotDigest>,
+    /// No day between the two has spans, as far as nodes have told
+    pub next_day: u32,
+}
+
+/// A node has written its part of a day, read it back, and found it equal to what is on its disk.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Copied {
+    pub node: NodeId,
+    pub generation: u64,
+    pub runs: Vec<MovedRun>,
+    /// Of all slots that it holds, also of those without spans and of those that others write
+    pub digests: BTreeMap<u16, SlotDigest>,
+    /// The first later day that it has spans of
+    pub next_day: u32,
+}
+
+/// What may be asked of [`BucketDays`]. What names another generation than the present one is refused; a job begins with the next.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum BucketChange {
+    /// Ends the job. With another folder, the days in the former one are no longer this store's own
+    Home(BucketHome),
+    BeginMove {
+        generation: u64,
+        day: u32,
+        /// This day and later ones are too young
+        due_before: u32,
+        /// Who writes which slots
+        parts: BTreeMap<NodeId, SlotSet>,
+    },
+    /// With the last one the day is in the bucket
+    Copied(Box<Copied>),
+    /// Ends the job; a move has failed if it says why
+    GiveUp { generation: u64, why: Option<String> },
+    /// Also while a day is moved: erasing goes first
+    BeginRewrite { generation: u64 },
+    /// A day was written anew, or is adopted
+    Put { generation: u64, day: u32, moved: MovedDay },
+    /// No day has anything of the erasures that there were when it began
+    EndRewrite { generation: u64 },
+    /// The disks let go of earlier days
+    Release { before: u32 },
+    /// Days that have left all bins leave the bucket
+    Forget,
+    /// A store that was alone has become the first node of the cluster, with these days
+    Inherit { days: Box<BucketDays>, store: String },
+}
+
+/// What a node says of the bucket. All but `trouble` is the same on all nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct BucketReport {
+    pub url: String,
+    /// Where in it this store writes
+    pub folder: Option<String>,
+    /// So many days after its end a day is moved
+    pub after_days: u32,
+    /// Also those in the bin, by days since 1970-01-01, UTC
+    pub days: BTreeMap<u32, MovedSize>,
+    /// The disks keep no earlier day
+    pub on_disks_from: u32,
+    pub moving: Option<u32>,
+    /// Days with spans on this node that are old enough and not moved
+    pub waiting: u32,
+    /// What fails, or what a day that is old enough waits for
+    pub trouble: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct MovedSize {
+    pub spans: u64,
+    pub bytes: u64,
+}
+
+impl MovedDay {
+    pub fn size(&self) -> MovedSize {
+        MovedSize {
+            spans: self.runs.iter().map(|run| run.spans).sum(),
+            bytes: self.runs.iter().map(|run| run.bytes).sum(),
+        }
+    }
+}
+
+impl BucketDays {
+    /// The day that is moved next, if days before `first_day` are no longer kept.
+    pub fn next_day(&self, first_day: u32) -> u32 {
+        self.moved_before.max(first_day)
+    }
+
+    pub fn moving(&self) -> Option<&Moving> {
+        self.job.as_ref()?.moving.as_ref()
+    }
+
+    /// [`Self::read_before`] at an earlier version of the state; `None` where the disks have let go of a day since then.
+    pub fn read_before_at(&self, version: u64) -> Option<u32> {
+        let earlier = self.earlier.range(version.saturating_add(1)..).next();
+        (version >= self.forgotten).then(|| earlier.map_or(self.read_before, |(_, before)| *before))
+    }
+
+    /// Whether nothing of an erasure is in any day, nor can come there.
+    pub fn is_free_of(&self, erasure: u64) -> bool {
+        (self.days.is_empty() || self.erased >= erasure) && self.job.as_ref().is_none_or(|job| job.erasure >= erasure)
+    }
+
+    /// The folders of other stores in which objects of these days lie.
+    pub fn foreign_folders(&self, days: &BTreeSet<u32>) -> BTreeSet<&str> {
+        let origins = days.iter().filter_map(|day| self.days.get(day)).map(|of| &of.origin);
+        let folders = origins.filter_map(|origin| match origin {
+            DayOrigin::Own => None,
+            DayOrigin::Inherited(folder) | DayOrigin::Adopted(folder) => Some(folder.as_str()),
+        });
+        folders.collect()
+    }
+
+    /// Whether a day of another store's folder may take its place here: this store has nothing of it but from that folder.
+    pub fn may_adopt(&self, day: u32, folder: &str) -> bool {
+        let is_from_there = |known: &MovedDay| matches!(&known.origin, DayOrigin::Inherited(from) if from == folder);
+        day < self.moved_before && self.days.get(&day).is_none_or(is_from_there)
+    }
+}

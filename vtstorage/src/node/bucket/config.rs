@@ -1,0 +1,93 @@
+//! Flags about which days go to the bucket, and when.
+
+use crate::bucket::BucketConfig;
+use common::config::Period;
+use std::time::Duration;
+
+const SECONDS_PER_DAY: u64 = 86_400;
+const AFTER_DAYS: u32 = 7;
+const LOCAL_COPY: Duration = Duration::from_secs(3_600);
+
+/// All flags about the bucket.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct OldDaysConfig {
+    #[command(flatten)]
+    pub bucket: BucketConfig,
+
+    /// A day is moved to the bucket so many whole days after its end. From then on it takes no late spans. In a cluster, the
+    /// leader's value holds. Without it: 7d
+    #[arg(long = "bucket.after", value_name = "DAYS")]
+    pub bucket_after: Option<Period>,
+
+    /// How long the disks keep their copies of a day after queries have begun to read it from the bucket. Without it: 1h
+    #[arg(long = "bucket.localCopyPeriod")]
+    pub bucket_local_copy_period: Option<Period>,
+
+    /// Folder in the bucket that a lost cluster or server wrote. Its days are read as this one's, where this one has no spans of
+    /// them. Nothing in that folder is changed or deleted
+    #[arg(long = "bucket.adopt", value_name = "FOLDER")]
+    pub bucket_adopt: Option<String>,
+}
+
+/// The flags, checked.
+#[derive(Clone, Debug)]
+pub(super) struct Policy {
+    pub(super) after_days: u32,
+    pub(super) local_copy: Duration,
+    pub(super) adopt: Option<String>,
+}
+
+impl OldDaysConfig {
+    pub(super) fn policy(&self, has_bucket: bool) -> Result<Policy, String> {
+        let adopt = self.bucket_adopt.as_deref().map(|folder| folder.trim_matches('/'));
+        let adopt = adopt.filter(|folder| !folder.is_empty());
+        let given = [
+            ("after", self.bucket_after.is_some()),
+            ("localCopyPeriod", self.bucket_local_copy_period.is_some()),
+            ("adopt", adopt.is_some()),
+        ];
+        if let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given && !has_bucket) {
+            return Err(format!("--bucket.{flag} needs a --bucket.url"));
+        }
+        if let Some(folder) = adopt.filter(|folder| folder.contains(['/', ':'])) {
+            return Err(format!(
+                "--bucket.adopt is the name of a folder right below --bucket.url, got {folder:?}"
+            ));
+        }
+        Ok(Policy {
+            after_days: self.bucket_after.map_or(Ok(AFTER_DAYS), whole_days)?,
+            local_copy: self.bucket_local_copy_period.map_or(LOCAL_COPY, Duration::from),
+            adopt: adopt.map(str::to_owned),
+        })
+    }
+}
+
+fn whole_days(period: Period) -> Result<u32, String> {
+    let seconds = period.as_duration().as_secs();
+    let days = u32::try_from(seconds / SECONDS_PER_DAY).ok();
+    let days = days.filter(|days| *days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY));
+    days.ok_or_else(|| format!("--bucket.after must be whole days, at least 1d, got {period}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_that_cannot_be_meant_are_refused() {
+        let after = |period: &str| OldDaysConfig {
+            bucket_after: Some(period.parse().unwrap()),
+            ..OldDaysConfig::default()
+        };
+        assert_eq!(after("2w").policy(true).unwrap().after_days, 14);
+        assert!(after("2d").policy(false).unwrap_err().contains("--bucket.url"));
+        for period in ["0d", "12h", "36h"] {
+            assert!(after(period).policy(true).unwrap_err().contains("whole days"));
+        }
+        let adopt = OldDaysConfig {
+            bucket_adopt: Some("s3://traces/old".to_owned()),
+            ..OldDaysConfig::default()
+        };
+        assert!(adopt.policy(true).unwrap_err().contains("right below"));
+    }
+}

@@ -1,0 +1,149 @@
+//! The leader's duties: days are closed and moved when they are old enough, the disks let go of them later, and retention ends them.
+//! Periods count by the leader's own uptime: a new one begins anew, so that things only get later.
+
+use super::home::write_note;
+use super::ledger::Agreed;
+use super::rewrite::Adoptable;
+use super::sweep::Swept;
+use super::{Memory, NodeBucket, Trouble};
+use crate::bucket::Bucket;
+use crate::engine::store::Failpoint;
+use common::cluster::{BucketChange, BucketDays, BucketHome, Level};
+use common::date::Date;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// After a move has failed, at most: each attempt writes the whole day again.
+const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
+/// A note that is ahead is noticed at least so often.
+const LOOK_HOME: Duration = Duration::from_secs(60);
+
+/// What a node remembers for as long as it leads.
+#[derive(Default)]
+pub(super) struct Leading {
+    /// The folder and the generation that were found in order, and when
+    found: Option<(Option<BucketHome>, u64, Instant)>,
+    /// Since when days before each one are read from the bucket
+    read_since: BTreeMap<u32, Instant>,
+    /// The generation of the last move that has failed, and since when that is known
+    failed: Option<(u64, Instant)>,
+    adoptable: Adoptable,
+}
+
+impl NodeBucket {
+    pub(super) async fn lead(&self, bucket: &Bucket, memory: &mut Memory) -> Result<(), Trouble> {
+        let now = self.ledger.agreed().await?.filter(|now| now.today.is_some());
+        let knows_buckets = self.ledger.state().is_none_or(|state| state.level >= Level::BUCKET);
+        let Some(mut now) = now.filter(|_| knows_buckets && self.ledger.leads()) else {
+            memory.lead = Leading::default();
+            return Ok(());
+        };
+        if memory.lead.found.is_none() {
+            // Another leader may have left something anywhere.
+            memory.swept = Swept::default();
+        }
+        if !memory.lead.has_found(&now.days) {
+            now = self.find_home(bucket).await?;
+            memory.lead.found = Some((now.days.home.clone(), now.days.generation, Instant::now()));
+        }
+        let done = self.do_duties(bucket, &now, memory).await;
+        if let (Err(_), Some((home, ..))) = (&done, &mut memory.lead.found) {
+            // It may be why.
+            *home = None;
+        }
+        done
+    }
+
+    async fn do_duties(&self, bucket: &Bucket, now: &Agreed, memory: &mut Memory) -> Result<(), Trouble> {
+        let Memory { lead, stock, swept } = memory;
+        if now
+            .days
+            .days
+            .keys()
+            .next()
+            .is_some_and(|day| *day < now.facts.first_day)
+        {
+            tracing::info!(before = %Date(now.facts.first_day), "deleting days in the bucket: they are no longer kept");
+            return self.ledger.change(BucketChange::Forget).await;
+        }
+        let adoptable = lead.adoptable.read(bucket, self.policy.adopt.as_deref()).await;
+        let rewritten = self.rewrite_if_due(bucket, now, &lead.adoptable, stock, swept).await;
+        let released = self.release(bucket, now, lead, swept).await;
+        let begun = self.begin_move(bucket, lead).await;
+        rewritten.and(begun).and(released).and(adoptable)
+    }
+
+    async fn begin_move(&self, bucket: &Bucket, leading: &mut Leading) -> Result<(), Trouble> {
+        let Some(now) = self.ledger.agreed().await? else {
+            return Ok(());
+        };
+        let (day, due_before) = (now.days.next_day(now.facts.first_day), now.due_before(&self.policy));
+        if day >= due_before || now.days.job.is_some() {
+            return Ok(());
+        }
+        if now.closed_before < due_before {
+            // Days refuse late spans for good: not for a bucket that is not there.
+            self.at_home(bucket).await?;
+            return self.ledger.close(due_before).await;
+        }
+        if day >= now.facts.final_before || now.facts.holders.is_err() || leading.pauses(&now) {
+            return Ok(());
+        }
+        let home = self.at_home(bucket).await?;
+        let generation = now.days.generation + 1;
+        let begin = BucketChange::BeginMove {
+            generation,
+            day,
+            due_before,
+            parts: now.parts(),
+        };
+        self.ledger.change(begin).await?;
+        write_note(bucket, &home.folder, generation).await
+    }
+
+    /// Has the disks let go of days that have been read from the bucket for long enough.
+    async fn release(
+        &self,
+        bucket: &Bucket,
+        now: &Agreed,
+        leading: &mut Leading,
+        swept: &mut Swept,
+    ) -> Result<(), Trouble> {
+        let (since, on_disks_from) = (&mut leading.read_since, now.days.on_disks_from);
+        since.entry(now.days.read_before).or_insert_with(Instant::now);
+        since.retain(|before, _| *before > on_disks_from);
+        let is_due = |(_, at): &(&u32, &Instant)| at.elapsed() >= self.policy.local_copy;
+        let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
+            return Ok(());
+        };
+        // Once more: each object is still there, and the bucket has the record by which the day is found without this cluster.
+        let home = self.at_home(bucket).await?;
+        for day in home.now.days.days.range(on_disks_from..before).map(|(day, _)| *day) {
+            swept.settle(bucket, &home, day).await?;
+        }
+        self.ledger.change(BucketChange::Release { before }).await?;
+        tracing::info!(before = %Date(before), "the disks let go of days that are in the bucket");
+        Ok(self.engine.hit(Failpoint::BucketReleased)?)
+    }
+}
+
+impl Leading {
+    /// Whether the folder was found in order not long ago, and nothing was begun since.
+    fn has_found(&self, days: &BucketDays) -> bool {
+        self.found.as_ref().is_some_and(|(home, generation, at)| {
+            home.is_some() && (home, *generation) == (&days.home, days.generation) && at.elapsed() < LOOK_HOME
+        })
+    }
+
+    /// Whether it is too early to try again after moves that have failed.
+    fn pauses(&mut self, now: &Agreed) -> bool {
+        let Some((count, _)) = &now.days.failures else {
+            return false;
+        };
+        let generation = now.days.generation;
+        let known = self.failed.filter(|(failed, _)| *failed == generation);
+        let (_, since) = *self.failed.insert(known.unwrap_or((generation, Instant::now())));
+        since.elapsed() < Duration::from_secs(1 << (*count).min(12)).min(LONGEST_PAUSE)
+    }
+}

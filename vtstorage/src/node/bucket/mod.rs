@@ -1,0 +1,229 @@
+//! A node's part in keeping old days in a bucket. What lies there is agreed on ([`common::cluster::BucketDays`]); how it is written and
+//! read is the matter of [`crate::bucket`]. A store that is alone does all of it, and agrees with itself.
+//!
+//! | File | What it does |
+//! |---|---|
+//! | `read` | Answers queries from the disk and the bucket together |
+//! | `copy` | Writes this node's part of a day, and compares |
+//! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention; erasing and adopting |
+//! | `home` | Whether the flags name the right bucket, and whose a folder in it is |
+//! | `sweep`, `stock` | Deletes what no day needs; has indexes and figures follow the days |
+//! | `report`, `ledger`, `config` | What operators are told; where changes are agreed on; flags |
+//!
+//! All that writes or deletes runs in one loop, a step after the other. Each goes by the state as it is then: what a stop or a failure
+//! has left undone is found again.
+
+mod config;
+mod copy;
+mod home;
+mod lead;
+mod ledger;
+mod read;
+mod report;
+mod rewrite;
+mod stock;
+mod sweep;
+
+pub use config::OldDaysConfig;
+
+use super::NodeKeeper;
+use super::epochs::Epochs;
+use crate::bucket::{Bucket, BucketError, Run};
+use crate::cluster::ClusterNode;
+use crate::engine::error::StorageError;
+use crate::engine::store::Engine;
+use common::cluster::{BucketDays, MovedRun, SlotSet};
+use common::contract::WriteError;
+use config::Policy;
+use ledger::{Agreed, Ledger};
+use parking_lot::Mutex;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Between two looks at what there is to do.
+const LOOK: Duration = Duration::from_millis(200);
+/// After a round in which something failed, at most; each pause is twice as long as the one before.
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// In the data directory, and in no snapshot.
+const INDEXES: &str = "bucket-index";
+
+/// Why a step was not done.
+#[derive(Debug, thiserror::Error)]
+enum Trouble {
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    NotAgreed(#[from] WriteError),
+    #[error("{0}")]
+    Other(String),
+}
+
+/// The bucket as the flags name it. It is opened before the store is, so that wrong flags end the program at once.
+pub struct NamedBucket {
+    bucket: Option<Bucket>,
+    policy: Policy,
+    directory: Box<Path>,
+}
+
+impl NamedBucket {
+    /// `directory` is the node's `--storageDataPath`. It sends no request: a node starts while its bucket is down.
+    ///
+    /// # Errors
+    /// When the flags or the credentials are of no use.
+    pub fn open(config: &OldDaysConfig, directory: &Path) -> io::Result<Self> {
+        let bucket = Bucket::open(&config.bucket, &directory.join(INDEXES)).map_err(io::Error::other)?;
+        Ok(Self {
+            policy: config.policy(bucket.is_some()).map_err(io::Error::other)?,
+            bucket,
+            directory: directory.into(),
+        })
+    }
+}
+
+/// See the module.
+pub struct NodeBucket {
+    engine: Arc<Engine>,
+    bucket: Option<Bucket>,
+    policy: Policy,
+    ledger: Ledger,
+    /// Why the bucket could not be used when it was last looked at
+    unusable: Mutex<Option<String>>,
+    /// What has failed in the last round
+    failure: Mutex<Option<String>>,
+}
+
+/// What the loop remembers between its rounds. All of it can be found again.
+#[derive(Default)]
+struct Memory {
+    lead: lead::Leading,
+    stock: stock::Stocked,
+    swept: sweep::Swept,
+}
+
+impl NodeBucket {
+    /// Of a store that is alone. Somebody has to run [`Self::follow`].
+    ///
+    /// # Errors
+    /// When the name by which the bucket knows this store cannot be kept on its disk.
+    pub fn alone(named: NamedBucket, engine: Arc<Engine>, keeper: Arc<NodeKeeper>) -> io::Result<Arc<Self>> {
+        let store = home::name_of_store(&named.directory, named.bucket.is_some())?;
+        let ledger = Ledger::alone(engine.clone(), keeper, store);
+        Ok(Self::new(named, engine, ledger))
+    }
+
+    /// To be made before the store is told of the cluster's days.
+    pub(super) fn in_cluster(
+        named: NamedBucket,
+        engine: Arc<Engine>,
+        keeper: Arc<NodeKeeper>,
+        cluster: (Arc<ClusterNode>, Epochs),
+    ) -> io::Result<Arc<Self>> {
+        let store = home::name_of_store(&named.directory, false)?;
+        let ledger = Ledger::alone(engine.clone(), keeper, store).joining(cluster);
+        Ok(Self::new(named, engine, ledger))
+    }
+
+    fn new(named: NamedBucket, engine: Arc<Engine>, ledger: Ledger) -> Arc<Self> {
+        Arc::new(Self {
+            engine,
+            bucket: named.bucket,
+            policy: named.policy,
+            ledger,
+            unusable: Mutex::default(),
+            failure: Mutex::default(),
+        })
+    }
+
+    /// Runs for as long as it is awaited.
+    pub async fn follow(self: Arc<Self>) {
+        // Apart: a day may take long to write, and a bucket long to fail.
+        tokio::join!(self.work(), self.probe(), self.publish());
+    }
+
+    async fn work(&self) {
+        let (mut memory, mut pause) = (Memory::default(), LOOK);
+        loop {
+            let failure = self.round(&mut memory).await.err().map(|why| why.to_string());
+            pause = match &failure {
+                None => LOOK,
+                Some(why) => {
+                    tracing::warn!(%why, "work on the bucket has failed; trying again");
+                    (pause * 2).min(LONGEST_PAUSE)
+                }
+            };
+            *self.failure.lock() = failure;
+            sleep(pause).await;
+        }
+    }
+
+    /// A step that fails holds up no other one.
+    async fn round(&self, memory: &mut Memory) -> Result<(), Trouble> {
+        self.ledger.hand_over().await?;
+        let Some(bucket) = &self.bucket else {
+            return self.do_without_bucket().await;
+        };
+        let stocked = self.take_stock(bucket, &mut memory.stock).await;
+        let led = self.lead(bucket, memory).await;
+        let copied = self.take_part(bucket, &mut memory.swept).await;
+        let swept = self.sweep_if_due(bucket, &mut memory.swept).await;
+        led.and(copied).and(swept).and(stocked)
+    }
+
+    /// A store that has had a bucket needs none once its last day there is gone.
+    async fn do_without_bucket(&self) -> Result<(), Trouble> {
+        if self.engine.bucket_days().home.is_none() {
+            return Ok(());
+        }
+        let Some(now) = self.ledger.agreed().await? else {
+            return Ok(());
+        };
+        if self.ledger.leads() && now.days.job.is_some() {
+            return self.give_up(now.days.generation, None).await;
+        }
+        if now.days.days.is_empty() && now.days.is_free_of(now.facts.erasure) {
+            self.engine.bucket_findings(|found| found.erased = now.facts.erasure);
+        }
+        Ok(())
+    }
+}
+
+impl Agreed {
+    /// Earlier days are old enough to be moved.
+    fn due_before(&self, policy: &Policy) -> u32 {
+        self.today.unwrap_or_default().saturating_sub(policy.after_days)
+    }
+}
+
+fn run_of(day: u32, moved: &MovedRun) -> Run {
+    Run {
+        day,
+        manifest: moved.manifest.clone(),
+        checksum: moved.checksum,
+        spans: moved.spans,
+        bytes: moved.bytes,
+    }
+}
+
+fn moved_run(run: Run, slots: SlotSet) -> MovedRun {
+    MovedRun {
+        slots,
+        manifest: run.manifest,
+        checksum: run.checksum,
+        spans: run.spans,
+        bytes: run.bytes,
+    }
+}
+
+/// The runs of some days that have any of these slots; all of them without.
+fn runs_within(days: &BucketDays, wanted: impl Fn(u32) -> bool, slots: Option<&SlotSet>) -> Vec<Run> {
+    let has_slots = |run: &MovedRun| slots.is_none_or(|slots| !run.slots.intersection(slots).is_empty());
+    let days = days.days.iter().filter(|(day, _)| wanted(**day));
+    let all = days.flat_map(|(day, moved)| moved.runs.iter().map(|run| (*day, run)));
+    let runs = all.filter(|(_, run)| has_slots(run));
+    runs.map(|(day, run)| run_of(day, run)).collect()
+}

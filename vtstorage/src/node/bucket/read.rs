@@ -1,0 +1,249 @@
+//! Queries over the disk and the bucket. A plan is not split: the node that is asked for the newest epoch of a slot reads that slot's days
+//! in the bucket in the same view as its own. So traces over midnight are whole, and select nodes know nothing of buckets.
+
+use super::{NodeBucket, runs_within};
+use crate::bucket::{self, Question, Run};
+use crate::leaf::Leaf;
+use async_trait::async_trait;
+use common::cluster::{BucketDays, ClusterState, Extent, ExtentRange, NodeAnswers, NodePart};
+use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::ids::Epoch;
+use common::query::{Plan, Shape};
+use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use std::sync::Arc;
+
+/// How often a query begins, while days leave the disk or are written anew under it.
+const ATTEMPTS: usize = 3;
+
+/// One plan.
+struct Asked {
+    plan: Plan,
+    /// `None` in a store that is alone
+    extent: Option<Extent>,
+    context: QueryContext,
+}
+
+/// What of the days in the bucket a plan sees.
+enum Sight {
+    /// All, whatever its range: the indexes on the disk say whether the bucket has to be asked
+    ByIndex,
+    /// All if its range begins on one, or on the day after: traces are judged whole
+    WholeTraces,
+    InRange,
+    Nothing,
+}
+
+impl Sight {
+    fn of(shape: &Shape) -> Self {
+        match shape {
+            Shape::TracesById(_) | Shape::Search { .. } | Shape::Catalogue(_) => Self::ByIndex,
+            Shape::Summaries(_) | Shape::SpanGroups(_) | Shape::Calls | Shape::ServiceGraph(_) => Self::WholeTraces,
+            Shape::Ranking { .. } | Shape::Rows(_) | Shape::Columns | Shape::Aggregate(_) => Self::InRange,
+            Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => Self::InRange,
+            Shape::Usage(_) => Self::Nothing,
+        }
+    }
+}
+
+fn day_range(day: u32) -> (UnixNanos, UnixNanos) {
+    let start = u64::from(day) * NANOS_PER_DAY;
+    (UnixNanos(start), UnixNanos(start + (NANOS_PER_DAY - 1)))
+}
+
+impl NodeBucket {
+    /// Whether queries have to come here, and not to the store.
+    pub(in crate::node) fn is_in_use(&self) -> bool {
+        self.engine.bucket_days().home.is_some()
+            || self.ledger.state().is_some_and(|state| state.bucket.home.is_some())
+            || self.ledger.has_heritage()
+    }
+
+    /// As [`Leaf::query_within`]. What it sees of the store is fixed when it returns.
+    pub(in crate::node) async fn query_within(
+        &self,
+        plan: Plan,
+        extent: Extent,
+        context: QueryContext,
+    ) -> Result<NodeAnswers, QueryError> {
+        if self.ledger.has_heritage() {
+            let why = "the cluster has yet to take over the days that this node has moved to the bucket";
+            return Err(QueryError::Unavailable(why.to_owned()));
+        }
+        let extent = Some(extent);
+        let answers = self.answer(&Asked { plan, extent, context }).await?;
+        Ok(answers.map_err(not_of_node).boxed())
+    }
+
+    async fn answer(&self, asked: &Asked) -> Result<NodeAnswers, QueryError> {
+        for _ in 0..ATTEMPTS {
+            let (days, first_local_day) = self.border(asked)?;
+            let outcome = self.answer_by(asked, &days, first_local_day).await;
+            // The view of the store is taken by now.
+            let has_all_days = self.engine.bucket_days().on_disks_from <= first_local_day;
+            if has_all_days && (outcome.is_ok() || self.border(asked)?.0.days == days.days) {
+                return outcome;
+            }
+        }
+        Err(just_moved())
+    }
+
+    /// The days in the bucket, and the first one that is read from the disk.
+    fn border(&self, asked: &Asked) -> Result<(Arc<BucketDays>, u32), QueryError> {
+        let (Some(state), Some(extent)) = (self.ledger.state(), &asked.extent) else {
+            let days = self.engine.bucket_days();
+            let first_local_day = days.read_before;
+            return Ok((days, first_local_day));
+        };
+        let days = state.bucket.clone();
+        // Traces are joined and names are sets: it does no harm to get them twice.
+        let counts = !matches!(
+            asked.plan.shape,
+            Shape::TracesById(_) | Shape::Catalogue(_) | Shape::Usage(_)
+        );
+        let is_concerned = counts && asked.plan.range.start.day() < days.read_before;
+        // Other nodes answer for other epochs of these slots, and may have done so before a day was moved.
+        let is_shared = is_concerned && !has_all_epochs(&state, extent);
+        let first_local_day = match asked.context.first_version() {
+            _ if !is_shared => days.read_before,
+            Some(version) => days.read_before_at(version).ok_or_else(just_moved)?,
+            None if days.earlier.is_empty() => days.read_before,
+            None => {
+                let why = "spans move between nodes and to the bucket at once: upgrade vtselect, or ask again later";
+                return Err(QueryError::Storage(why.to_owned()));
+            }
+        };
+        Ok((days, first_local_day))
+    }
+
+    async fn answer_by(&self, asked: &Asked, days: &BucketDays, first_local: u32) -> Result<NodeAnswers, QueryError> {
+        let runs = self.runs_for(asked, days, first_local);
+        if runs.is_empty() {
+            return self.of_disk(asked, first_local).await;
+        }
+        let may_be_partial = asked.context.is_partial_allowed();
+        if !may_be_partial || self.is_worth_trying(&asked.plan.shape, days).await {
+            match self.of_both(asked, runs, first_local).await {
+                Err(QueryError::Unavailable(why) | QueryError::Storage(why)) if may_be_partial => {
+                    tracing::warn!(%why, "an answer leaves out the days in the bucket");
+                }
+                Err(error) if asked.extent.is_some() => return Err(not_of_node(error)),
+                // As a cluster says it: the query may work later.
+                Err(QueryError::Storage(why)) => return Err(QueryError::Unavailable(why)),
+                outcome => return outcome,
+            }
+        }
+        asked.context.mark_partial();
+        let short = |part| match part {
+            NodePart::End { .. } => NodePart::End { in_sync: false },
+            part => part,
+        };
+        Ok(self.of_disk(asked, first_local).await?.map_ok(short).boxed())
+    }
+
+    /// For a query that can do without the bucket.
+    async fn is_worth_trying(&self, shape: &Shape, days: &BucketDays) -> bool {
+        let is_usable = self.unusable.lock().is_none();
+        match shape {
+            // Rows of the disk are handed on before the bucket is asked, and cannot be taken back.
+            Shape::Rows(_) => is_usable && self.look_at(days).await.is_ok(),
+            shape => is_usable || matches!(Sight::of(shape), Sight::ByIndex),
+        }
+    }
+
+    fn runs_for(&self, asked: &Asked, days: &BucketDays, first_local: u32) -> Vec<Run> {
+        let (plan, is_for_erasure) = (&asked.plan, asked.context.is_for_erasure());
+        let is_seen = |day: u32| match is_for_erasure {
+            true => self.engine.stores_day_of(plan.tenant, day),
+            false => day >= self.engine.first_day_of(plan.tenant),
+        };
+        let is_wanted = |day: u32| match Sight::of(&plan.shape) {
+            Sight::ByIndex => true,
+            Sight::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local,
+            Sight::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
+            Sight::Nothing => false,
+        };
+        let slots = asked.extent.as_ref().map(|extent| extent.slots_at(bucket::EPOCH));
+        let is_read = |day| day < first_local && is_wanted(day) && is_seen(day);
+        runs_within(days, is_read, slots.as_ref())
+    }
+
+    /// Without the copies of days that are read from the bucket, here or on another node.
+    async fn of_disk(&self, asked: &Asked, first_local: u32) -> Result<NodeAnswers, QueryError> {
+        let (mut plan, context) = (asked.plan.clone(), asked.context.part());
+        if !matches!(plan.shape, Shape::Usage(_) | Shape::TracesById(_)) {
+            plan.range = TimeRange::new(plan.range.start.max(day_range(first_local).0), plan.range.end);
+        }
+        match &asked.extent {
+            Some(extent) => Leaf(&self.engine).query_within(plan, extent.clone(), context),
+            None => Ok(self.engine.query(plan, context).await?.map_ok(NodePart::Part).boxed()),
+        }
+    }
+
+    /// Returns with the first part: most answers have no other, and until then one without the bucket can take their place.
+    async fn of_both(&self, asked: &Asked, runs: Vec<Run>, first_local_day: u32) -> Result<NodeAnswers, QueryError> {
+        let why = "some of the days are in the bucket, and a storage node has no --bucket.url";
+        let bucket = self
+            .bucket
+            .as_ref()
+            .ok_or_else(|| QueryError::Unavailable(why.to_owned()))?;
+        let question = Question {
+            runs,
+            first_local_day,
+            plan: asked.plan.clone(),
+            context: asked.context.part(),
+        };
+        let mut answers = match &asked.extent {
+            Some(extent) => bucket.query_within(&self.engine, question, extent.clone())?,
+            None => (bucket.query(&self.engine, question).await?.map_ok(NodePart::Part)).boxed(),
+        };
+        let Some(first) = answers.try_next().await? else {
+            return Ok(stream::empty().boxed());
+        };
+        Ok(stream::iter([Ok(first)]).chain(answers).boxed())
+    }
+}
+
+/// Whether an extent has all that was ever written of its slots.
+fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
+    let is_whole = |range: &ExtentRange| {
+        let begins = |slot| {
+            state
+                .placement
+                .history(slot)
+                .first()
+                .map_or(Epoch(0), |entry| entry.from)
+        };
+        range.epochs.1 == bucket::EPOCH && range.slots.iter().all(|slot| range.epochs.0 <= begins(slot))
+    };
+    extent.ranges.iter().all(is_whole)
+}
+
+fn just_moved() -> QueryError {
+    QueryError::Unavailable("days were moved to the bucket while the query ran: ask again".to_owned())
+}
+
+/// A select node takes a storage node for dead that is unavailable, and keeps other queries from it. This one is there.
+fn not_of_node(error: QueryError) -> QueryError {
+    match error {
+        QueryError::Unavailable(why) => QueryError::Storage(why),
+        error => error,
+    }
+}
+
+/// Of a store that is alone.
+#[async_trait]
+impl SpanSource for NodeBucket {
+    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+        if !self.is_in_use() {
+            return self.engine.query(plan, context).await;
+        }
+        let extent = None;
+        let parts = self.answer(&Asked { plan, extent, context }).await?;
+        let answer = |part| match part {
+            NodePart::Part(answer) => Ok(answer),
+            NodePart::Encoded(_) | NodePart::End { .. } => Err(QueryError::unexpected()),
+        };
+        Ok(parts.map(move |part| part.and_then(answer)).boxed())
+    }
+}
