@@ -71,6 +71,22 @@ mask:
   # -- Secret with `key`, a text of at least 16 characters. Required by rules that hash
   hashKeySecretName: ""
 
+bucket:
+  # -- Old days move to this bucket (docs/bucket.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
+  # the disks
+  url: ""
+  # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`
+  after: ""
+  # -- Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
+  endpoint: ""
+  # -- Region of an S3 bucket
+  region: ""
+  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/bucket-stores.md). Default: the identity of the pod, which
+  # `serviceAccount.annotations` give it
+  secretName: ""
+  # -- Folder in the bucket that a lost installation wrote. Its days are read, and never changed
+  adopt: ""
+
 # -- Further objects to install, as templates
 extraObjects: []
 

@@ -354,6 +354,21 @@ def test_rules_for_masking_reach_those_who_take_spans(chart, component, tmp_path
     assert mounted[flags["--mask.hashKeyFile"].removesuffix("/key")]["secret"]["secretName"] == "our-key"
 
 
+@pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtstorage")])
+def test_the_bucket_and_its_secret_reach_only_those_who_store_spans(chart, component):
+    objects = template(chart, None, "--set=bucket.url=s3://ours/vt,bucket.after=3d,bucket.secretName=our-keys")
+    storing = [o for o in objects if "--bucket." in str(o) or "our-keys" in str(o)]
+    assert [o["metadata"]["name"].rsplit("-", 1)[1] for o in storing] == [component]
+    pod = storing[0]["spec"]["template"]["spec"]
+    volumes = {volume["name"]: volume for volume in pod["volumes"]}
+    mounted = {mount["mountPath"]: volumes.get(mount["name"]) for mount in pod["containers"][0]["volumeMounts"]}
+    flags = dict(arg.split("=", 1) for arg in pod["containers"][0]["args"])
+    assert (flags["--bucket.url"], flags["--bucket.after"]) == ("s3://ours/vt", "3d")
+    assert mounted[flags["--bucket.secretsDir"]]["secret"]["secretName"] == "our-keys"
+    done = subprocess.run(["helm", "template", HELM / chart, "--set=bucket.after=3d"], capture_output=True, text=True)
+    assert done.returncode != 0 and "without bucket.url" in done.stderr, done.stderr
+
+
 @pytest.mark.parametrize("value", ["mask.hashKeySecretName=our-key", "mask.config=x", "mask.rule=x"])
 def test_values_that_would_mask_nothing_are_refused(value):
     done = subprocess.run(["helm", "template", HELM / "vt-single", f"--set={value}"], capture_output=True, text=True)

@@ -18,6 +18,9 @@
 {{- if hasKey (include "vt.files" . | fromJson) "mask" -}}
 {{- $_ := set $secrets "mask-key" .root.Values.mask.hashKeySecretName -}}
 {{- end -}}
+{{- if has .name (list "server" "vtstorage") -}}
+{{- $_ := set $secrets "bucket" .root.Values.bucket.secretName -}}
+{{- end -}}
 {{- $found := dict -}}
 {{- range $folder, $secret := $secrets -}}
 {{- if $secret }}{{ $_ := set $found $folder $secret }}{{ end -}}
@@ -47,7 +50,7 @@ the flag */}}
 {{- ternary "cluster-secret" . (eq . "cluster") -}}
 {{- end -}}
 
-{{/* The flags of any program about its listener, its users, its files, usage, the audit log and the cluster's secret, as JSON */}}
+{{/* The flags of any program about its listener, its users, its files, usage, the bucket, the audit log and the cluster's secret, as JSON */}}
 {{- define "vt.secretFlags" -}}
 {{- $secrets := include "vt.secrets" . | fromJson -}}
 {{- $flags := dict -}}
@@ -60,6 +63,10 @@ the flag */}}
 {{- if has .name (list "server" "vtselect") -}}
 {{- range $name, $value := pick .root.Values.usage "gigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
 {{- end -}}
+{{- if has .name (list "server" "vtstorage") -}}
+{{- range $name, $value := omit .root.Values.bucket "secretName" }}{{ with $value }}{{ $_ := set $flags (printf "bucket.%s" $name) . }}{{ end }}{{ end -}}
+{{- end -}}
+{{- if $secrets.bucket }}{{ $_ := set $flags "bucket.secretsDir" "/etc/vt/bucket" }}{{ end -}}
 {{- with .root.Values.audit.log }}{{ $_ := set $flags "audit.log" . }}{{ end -}}
 {{- with .root.Values.audit.trustedProxies }}{{ $_ := set $flags "audit.trustedProxies" (join "," .) }}{{ end -}}
 {{- if get $secrets "mask-key" }}{{ $_ := set $flags "mask.hashKeyFile" "/etc/vt/mask-key/key" }}{{ end -}}

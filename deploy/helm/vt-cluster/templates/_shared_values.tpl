@@ -149,6 +149,11 @@ access in VictoriaTraces' charts and otherwise here. "names" are the components 
 {{- if and .root.Values.mask.hashKeySecretName (not .root.Values.mask.rules) -}}
 {{- $wrong = append $wrong "mask.hashKeySecretName masks nothing without mask.rules" -}}
 {{- end -}}
+{{- range $name, $value := omit .root.Values.bucket "url" -}}
+{{- if and $value (not $.root.Values.bucket.url) -}}
+{{- $wrong = append $wrong (printf "bucket.%s has no effect without bucket.url" $name) -}}
+{{- end -}}
+{{- end -}}
 {{- if and .root.Values.audit.trustedProxies (not .root.Values.audit.log) -}}
 {{- $wrong = append $wrong "audit.trustedProxies has no effect without audit.log" -}}
 {{- end -}}
