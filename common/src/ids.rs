@@ -24,6 +24,28 @@ pub struct RequestId(pub u128);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Epoch(pub u32);
 
+impl Epoch {
+    /// Stored rows with this bit are of the thinned edition of their day. What keeps epochs apart, as blocks, merges and the search for
+    /// repeats do, so keeps editions apart; and what goes by the placement takes both along.
+    const THINNED: u32 = 1 << 31;
+
+    /// That of the thinned edition of what was written under this one.
+    #[must_use]
+    pub fn thinned(self) -> Self {
+        Self(self.0 | Self::THINNED)
+    }
+
+    pub fn is_thinned(self) -> bool {
+        self.0 & Self::THINNED != 0
+    }
+
+    /// The epoch that stored rows were written under, of whichever edition they are.
+    #[must_use]
+    pub fn placed(self) -> Self {
+        Self(self.0 & !Self::THINNED)
+    }
+}
+
 /// Why a text is not an id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {

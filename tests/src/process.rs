@@ -378,6 +378,18 @@ impl Server {
         self.start_again();
     }
 
+    /// The same with several.
+    pub fn start_again_with_flags(&mut self, flags: &[String]) {
+        self.options = flags.iter().fold(std::mem::take(&mut self.options), Options::flag);
+        self.start_again();
+    }
+
+    /// Starts again without the flags that begin so.
+    pub fn start_again_without_flag(&mut self, name: &str) {
+        (self.options.flags).retain(|flag| !flag.to_string_lossy().starts_with(name));
+        self.start_again();
+    }
+
     fn wait_until_it_listens(&mut self) {
         match self.log.wait_for("ready to serve") {
             Ok(_) => {}

@@ -15,6 +15,8 @@ pub struct Intake {
     pub(crate) starts: TimeRange,
     /// Where the tenant has days of its own
     own: Option<TenantDays>,
+    /// Spans would be young enough for an earlier day, but that is closed
+    is_cut_by_closing: bool,
 }
 
 impl Intake {
@@ -33,7 +35,17 @@ impl Intake {
         Self {
             starts,
             own: own.cloned(),
+            is_cut_by_closing: false,
         }
+    }
+
+    /// The same where the days before this one are closed.
+    #[must_use]
+    pub fn closed_before(mut self, day: u32) -> Self {
+        let midnight = UnixNanos(u64::from(day) * NANOS_PER_DAY);
+        self.is_cut_by_closing = midnight > self.starts.start;
+        self.starts.start = self.starts.start.max(midnight);
+        self
     }
 
     /// While nothing is known of the retention: no span is rejected as too old.
@@ -60,6 +72,12 @@ impl Intake {
 
     /// For senders of spans that are too old, where the general retention is not the reason.
     pub(crate) fn of_first_day(&self) -> Option<String> {
+        if self.is_cut_by_closing {
+            let first = Date(self.starts.start.day());
+            return Some(format!(
+                "days before {first} are closed, as keep rules or a bucket are set: they take no more spans"
+            ));
+        }
         self.of_dropped_days().or_else(|| {
             Some(format!(
                 "this tenant has a retention of its own, {}d: spans from {} on are kept",

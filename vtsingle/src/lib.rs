@@ -23,7 +23,10 @@ use vtselect::{Erasers, Keepers, Program, QueryApis, Storage};
 use vtstorage::cluster::cluster_of;
 use vtstorage::engine::error::StorageError;
 use vtstorage::node::snapshots::{Kind, Snapshots, restore, snapshot_router};
-use vtstorage::node::{INTERNAL_REQUIRED_RIGHTS, NamedBucket, NodeBucket, NodeEraser, NodeKeeper, SingleSettings, follow_disk, internal_router};
+use vtstorage::node::{
+    INTERNAL_REQUIRED_RIGHTS, NamedBucket, NodeBucket, NodeEraser, NodeKeeper, SingleSettings, follow_disk,
+    internal_router,
+};
 use vtstorage::{Engine, StorageConfig};
 
 /// Why the process ended otherwise than by a signal.

@@ -5,7 +5,7 @@ use crate::engine::store::Engine;
 use crate::leaf::{Exports, Leaf};
 use async_trait::async_trait;
 use common::cluster::{
-    DayStocks, Extent, NodeAnswers, Placement, PullPart, ReplicaWrite, Slot, SlotDigest, StoreFigures,
+    ClusterState, DayStocks, Extent, NodeAnswers, Placement, PullPart, ReplicaWrite, Slot, SlotDigest, StoreFigures,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::{Epoch, TenantId};
@@ -61,6 +61,9 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// The epochs that anything is stored under.
     fn epochs(&self) -> BTreeSet<Epoch>;
 
+    /// Goes by the closed and thinned days of a state from now on, unless it knows a later one.
+    fn follow(&self, _state: &ClusterState) {}
+
     /// How full the store is, where that means something.
     fn figures(&self) -> Option<StoreFigures> {
         None
@@ -77,6 +80,10 @@ pub trait ReplicaStore: Send + Sync + 'static {
 
 #[async_trait]
 impl ReplicaStore for Engine {
+    fn follow(&self, state: &ClusterState) {
+        self.follow_keeping(state.version, &state.keeping);
+    }
+
     fn figures(&self) -> Option<StoreFigures> {
         Some(Self::figures(self))
     }
@@ -120,6 +127,7 @@ impl ReplicaStore for Engine {
     fn epochs(&self) -> BTreeSet<Epoch> {
         let view = self.stored_view();
         let in_heads = view.batches().map(|head| head.batch.epoch);
-        in_heads.chain(view.blocks().map(|block| block.epoch())).collect()
+        let all = in_heads.chain(view.blocks().map(|block| block.epoch()));
+        all.map(Epoch::placed).collect()
     }
 }

@@ -21,9 +21,12 @@ mod state;
 mod testing;
 
 pub use apply::apply;
+pub use apply::bucket::BucketFacts;
+pub use apply::keeping::KeepFacts;
 pub use calls::digest::SlotDigest;
 pub use calls::eraser::{Eraser, ErasureProgress, ErasureReport, ErasureStep};
 pub use calls::figures::{BinFigures, StoreFigures};
+pub use calls::keeper::{DayEditions, EditionSize, KeepReport, Keeper};
 pub use calls::peer::{HintCount, NodeStock, PeerNode, Pull, PullPart, Pulled, Pulls};
 pub use calls::{
     ClusterView, Extent, ExtentRange, NodeAnswers, NodePart, NodeQuery, Notice, ReplicaWrite, RequestPart, StorageNode,
@@ -41,11 +44,17 @@ pub use plan::refetch::plan_refetch;
 pub use plan::repair::plan_repair;
 pub use slots::SlotSet;
 pub use state::bin::{Bin, BinTime, Lot, Stay};
+pub use state::bucket::{
+    BucketChange, BucketDays, BucketHome, BucketJob, BucketReport, Copied, DayOrigin, MovedDay, MovedRun, MovedSize,
+    Moving,
+};
 pub use state::command::Command;
 pub use state::duty::Duty;
 pub use state::erasure::{Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureStage, Erasures};
 pub use state::event::{Applied, Event};
 pub use state::flagged::Flagged;
+pub use state::keep_rules::{KeepRule, KeepRules, RuleTenants};
+pub use state::keeping::{Closing, KeepChange, KeepOrder, Keeping, Made, Making, Tally, ThinStage, ThinnedDay};
 pub use state::level::Level;
 pub use state::member::{Mark, Member, MemberState, NewMember};
 pub use state::members_key::{AgreedKey, MembersKey};

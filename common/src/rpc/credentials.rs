@@ -153,7 +153,7 @@ impl Credentials {
         match matches!(secret, Some(Shown::Known)) || self.demands_certificates || is_member {
             true => Ok(()),
             false => Err(Status::unauthenticated(
-                "storage nodes erase only for select nodes that prove who they are: give all nodes --cluster.secretFile",
+                "storage nodes erase or thin only for select nodes that prove who they are: give all nodes --cluster.secretFile",
             )),
         }
     }

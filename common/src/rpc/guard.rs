@@ -11,8 +11,8 @@ use axum::response::Response;
 const HELLO: &str = "/vt.v1.Storage/Hello";
 /// Orders to the consensus: only members give them, and all of them know their cluster.
 const FORWARD: &str = "/vt.v1.Raft/Forward";
-/// Select nodes make it, and it deletes spans.
-const ERASE: &str = "/vt.v1.Storage/Erase";
+/// Select nodes make them, and they delete spans.
+const DELETING: [&str; 2] = ["/vt.v1.Storage/Erase", "/vt.v1.Storage/Keep"];
 /// Calls that only members make. Insert and select nodes have no members' key, nor have nodes that are to be members.
 const OF_MEMBERS: [&str; 12] = [
     FORWARD,
@@ -48,7 +48,7 @@ async fn check(State(credentials): State<Credentials>, request: Request, next: N
         .and_then(|()| {
             if is_of_members {
                 credentials.admit_member(request.headers())
-            } else if request.uri().path() == ERASE {
+            } else if DELETING.contains(&request.uri().path()) {
                 credentials.admit_known(request.headers())
             } else {
                 Ok(())

@@ -10,6 +10,7 @@ mod config;
 mod credentials;
 pub mod erase_frames;
 mod guard;
+pub mod keep_calls;
 pub mod messages;
 mod node;
 mod nodes;

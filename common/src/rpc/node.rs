@@ -5,8 +5,8 @@ use super::channel::{WhileIdle, connect_lazily};
 use super::credentials::{Credentials, PROTOCOL, Speaking, check_answer};
 use super::proto::storage_client::StorageClient;
 use super::proto::{
-    AnswerFrame, ConfirmNoHintsRequest, EraseFrame, HelloRequest, HelloResponse, HintsForRequest, MarkRequest,
-    PullFrame, SnapshotRequest, StateFrame,
+    AnswerFrame, ConfirmNoHintsRequest, EraseFrame, HelloRequest, HelloResponse, HintsForRequest, KeepMessage,
+    MarkRequest, PullFrame, SnapshotRequest, StateFrame,
 };
 use super::pull_frames::{self, PullAssembly};
 use super::refusal::is_refused;
@@ -14,7 +14,7 @@ use super::state::{duty_of, duty_to};
 use super::tenant_messages::stock_of;
 use super::{MAX_MESSAGE, MAX_STATE, messages, proto, status, write_frames};
 use crate::cluster::{
-    BinFigures, ClusterId, ClusterState, Duty, Eraser, HintCount, Incarnation, NodeAnswers, NodeId, NodePart,
+    BinFigures, ClusterId, ClusterState, Duty, Eraser, HintCount, Incarnation, Keeper, NodeAnswers, NodeId, NodePart,
     NodeQuery, NodeStock, Notice, PeerNode, Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
 };
 use crate::contract::{QueryContext, QueryError, WriteError};
@@ -163,6 +163,16 @@ impl RemoteNode {
         opened(self.client.clone().erase(stream::iter(frames)).await?)
     }
 
+    /// Asks for a report of [`super::keep_calls`].
+    pub(super) async fn kept(&self) -> Result<KeepMessage, Status> {
+        Ok(self.client.clone().kept(KeepMessage::default()).await?.into_inner())
+    }
+
+    /// Gives an order of [`super::keep_calls`].
+    pub(super) async fn keep(&self, call: KeepMessage) -> Result<KeepMessage, Status> {
+        Ok(self.client.clone().keep(call).await?.into_inner())
+    }
+
     /// The newest schema that the node knows, too.
     async fn schema(&self, plan: &Plan) -> Result<Schema, QueryError> {
         if let Some(schema) = Schema::for_plan(plan, &self.schemas.lock()) {
@@ -274,6 +284,10 @@ impl StorageNode for RemoteNode {
     }
 
     fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn keeper(&self) -> Option<Arc<dyn Keeper>> {
         Some(Arc::new(self.clone()))
     }
 

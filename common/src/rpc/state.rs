@@ -4,8 +4,8 @@ use super::messages::{id_of, id_to};
 use super::proto::{self, StateFrame};
 use super::tenant_messages::{listed_of, listed_to};
 use crate::cluster::{
-    ClusterId, ClusterState, Duty, Incarnation, Level, Mark, Member, MemberState, NodeId, Placement, PlacementEntry,
-    Settings,
+    ClusterId, ClusterState, Duty, Incarnation, Keeping, Level, Mark, Member, MemberState, NodeId, Placement,
+    PlacementEntry, Settings,
 };
 use crate::ids::Epoch;
 
@@ -49,6 +49,8 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         members_key: _,
         erasures: _,
         tenants,
+        keeping,
+        bucket: _,
     } = state;
     let Settings {
         replication_factor,
@@ -73,6 +75,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         duty: Some(duty_to(*duty)),
         level: if *level > Level::FIRST { level.0 } else { 0 },
         tenants: listed_to(tenants),
+        closed_before: keeping.closed_before(),
     }
 }
 
@@ -150,6 +153,8 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
         members_key: None,
         erasures: Default::default(),
         tenants: listed_of(&state.tenants).into(),
+        bucket: Default::default(),
+        keeping: Keeping::closed(state.closed_before).into(),
     })
 }
 

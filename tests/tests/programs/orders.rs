@@ -63,6 +63,7 @@ const OF_OTHER_NODES: &[&str] = &[
     "Storage/TakeDuty",
     "Storage/Exchange",
     "Storage/Query",
+    "Storage/Kept",
     "Storage/Snapshot",
     "Storage/Watch",
     "Raft/Introduce",

@@ -73,5 +73,6 @@ fn window(view: Arc<dyn ClusterView>, future: Duration) -> impl Fn(TenantId) -> 
             state.oldest_day,
             state.tenants.get(tenant),
         )
+        .closed_before(state.keeping.closed_before())
     }
 }

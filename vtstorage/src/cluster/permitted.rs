@@ -26,6 +26,9 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         // A select node tells any storage node.
         | Command::TakeDuty(_)
         | Command::Erase(_)
+        | Command::Keep(_)
+        // It tells what it has written to the bucket.
+        | Command::Bucket(_)
         | Command::Barrier
         // An operator asks any node.
         | Command::SetSettings(_)

@@ -36,6 +36,9 @@ pub enum StorageError {
     /// The store is shutting down.
     #[error("shutting down")]
     Closed,
+    /// It was closed while the request was on its way. When that is sent again, its other spans are taken.
+    #[error("{0} has just been closed, and takes no more spans")]
+    DayClosed(common::date::Date),
     /// An OTLP message that cannot be read.
     #[error("otlp: {0}")]
     Otlp(#[from] WireError),

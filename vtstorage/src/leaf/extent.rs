@@ -91,7 +91,7 @@ impl RowExtent {
     }
 
     fn ranges(&self, epoch: Epoch) -> impl Iterator<Item = &SlotSet> {
-        let ranges = self.0.ranges.iter();
+        let (ranges, epoch) = (self.0.ranges.iter(), epoch.placed());
         let held = ranges.filter(move |range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
         held.map(|range| &range.slots)
     }

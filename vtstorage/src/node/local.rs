@@ -1,27 +1,25 @@
 //! The node as others see it: the engine, the hints that it keeps, and its place in the cluster behind one contract.
 
+use super::bucket::NodeBucket;
 use super::epochs::{Epochs, WritePass};
 use super::erasure::NodeEraser;
 use super::notices::Notices;
-use crate::cluster::{ClusterNode, LocalStore, PeerError};
-use crate::engine::store::{Engine, HintStore};
+use crate::cluster::{ClusterNode, PeerError};
 use crate::hints::HintQueue;
 use crate::replicas::ReplicaStore;
 use crate::server::Host;
 use crate::transfer::{Collected, Route, Written};
 use async_trait::async_trait;
 use common::cluster::{
-    AskedLimit, ClusterState, DiskLimit, Duty, Eraser, Erasures, Extent, HintCount, Incarnation, MemberState,
-    NodeAnswers, NodeId, NodePart, NodeQuery, NodeStock, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite,
-    Room, StorageNode, StoreFigures,
+    ClusterState, Duty, Eraser, HintCount, Incarnation, Keeper, MemberState, NodeAnswers, NodeId, NodePart, NodeQuery,
+    NodeStock, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::TenantId;
 use common::query::Shape;
 use common::rpc::{Greeting, PROTOCOL};
-use common::time::UnixNanos;
 use common::wire::Schema;
-use futures::StreamExt;
+use futures::{StreamExt, TryFutureExt};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,105 +31,6 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 const LEASE_WAIT: Duration = Duration::from_millis(700);
 /// How long a node that is to become a replica waits until nothing is being written here any more.
 const QUIET: Duration = Duration::from_secs(5);
-const NANOS_PER_DAY: u64 = 86_400_000_000_000;
-
-/// The store, as the membership asks for it.
-pub(super) struct Store {
-    pub(super) engine: Arc<Engine>,
-    pub(super) hints: HintStore,
-    /// How far in the future the start of a span may lie
-    pub(super) future: Duration,
-    /// How full its disk may be before others take its slots, in percent
-    pub(super) max_disk_percent: u8,
-}
-
-/// Days since 1970-01-01, UTC, of a time from now.
-fn day(ahead: Duration) -> u32 {
-    let ahead = u64::try_from(ahead.as_nanos()).unwrap_or(u64::MAX);
-    let day = UnixNanos::now().0.saturating_add(ahead) / NANOS_PER_DAY;
-    u32::try_from(day).unwrap_or(u32::MAX)
-}
-
-impl LocalStore for Store {
-    fn hints_for(&self, node: NodeId) -> u64 {
-        self.hints.count(node).hints
-    }
-
-    fn healthy(&self) -> bool {
-        !self.engine.is_closed() && !self.engine.has_failed()
-    }
-
-    fn damaged(&self) -> u32 {
-        self.engine.unreadable_parts()
-    }
-
-    fn is_behind_with(&self, erasures: &Erasures) -> bool {
-        self.engine.overdue_erasure(erasures).is_some()
-    }
-
-    fn disk_hangs(&self) -> bool {
-        self.engine.silent_disk().is_some()
-    }
-
-    fn log_mark(&self) -> u64 {
-        self.engine.log_mark()
-    }
-
-    fn full(&self) -> bool {
-        self.engine.is_read_only()
-    }
-
-    fn room(&self) -> Option<Room> {
-        Some(self.engine.room(self.max_disk_percent))
-    }
-
-    fn tolerate_foreign(&self, permille: u32) {
-        self.engine.tolerate_foreign(permille);
-    }
-
-    fn first_day_with_room(&self) -> u32 {
-        self.engine.first_day_with_room()
-    }
-
-    fn bin_needed_before(&self) -> u32 {
-        self.engine.bin_needed_before()
-    }
-
-    fn bin_period(&self) -> Duration {
-        self.engine.bin_period().as_duration()
-    }
-
-    fn asked_limit(&self) -> Option<AskedLimit> {
-        self.engine.asked_limit()
-    }
-
-    fn accept_limit(&self, limit: DiskLimit) {
-        if self.engine.asked_limit().is_some_and(|asked| asked.limit == limit) {
-            let engine = self.engine.clone();
-            tokio::spawn(async move {
-                if let Err(why) = engine.accept_limits().await {
-                    tracing::warn!(%why, "a limit of the disk that an operator has accepted cannot be written down yet");
-                }
-            });
-        }
-    }
-
-    fn today(&self) -> u32 {
-        day(Duration::ZERO)
-    }
-
-    fn last_day(&self) -> u32 {
-        day(self.future)
-    }
-
-    fn newest_day(&self) -> u32 {
-        self.engine.newest_day()
-    }
-
-    fn has_spans_of(&self, day: u32) -> bool {
-        self.engine.has_spans_of(day)
-    }
-}
 
 /// See the module.
 pub struct LocalNode {
@@ -146,6 +45,8 @@ pub struct LocalNode {
     /// The way to other members, for writers that do not reach them
     route: Option<Route>,
     eraser: Option<Arc<NodeEraser>>,
+    keeper: Option<Arc<dyn Keeper>>,
+    bucket: Option<Arc<NodeBucket>>,
     collected: Collected,
 }
 
@@ -168,6 +69,8 @@ impl LocalNode {
             notices: Notices::default(),
             route: None,
             eraser: None,
+            keeper: None,
+            bucket: None,
             collected: Collected::default(),
         }
     }
@@ -184,6 +87,22 @@ impl LocalNode {
         self
     }
 
+    /// Has it answer about keep rules.
+    pub(super) fn with_keeper(self, keeper: Arc<dyn Keeper>) -> Self {
+        let keeper = Some(keeper);
+        Self { keeper, ..self }
+    }
+
+    /// Has its answers include the days in a bucket.
+    pub(super) fn with_bucket(self, bucket: Arc<NodeBucket>) -> Self {
+        let bucket = Some(bucket);
+        Self { bucket, ..self }
+    }
+
+    pub(super) fn epochs(&self) -> Epochs {
+        self.epochs.clone()
+    }
+
     /// Has it know whether it still holds what has moved away.
     pub(super) fn with_collected(self, collected: Collected) -> Self {
         Self { collected, ..self }
@@ -197,6 +116,7 @@ impl LocalNode {
     /// Another state was applied. To be called with each of them, without delay.
     pub fn applied(&self, state: &ClusterState) {
         self.epochs.applied(state);
+        self.replicas.follow(state);
     }
 
     fn state(&self) -> Result<Arc<ClusterState>, WriteError> {
@@ -218,7 +138,7 @@ impl LocalNode {
             }
             state = self.state()?;
         }
-        self.epochs.applied(&state);
+        self.applied(&state);
         let pass = self.epochs.begin(write.epoch)?;
         Ok((state, pass))
     }
@@ -248,21 +168,24 @@ impl LocalNode {
             let why = format!("state {} of the cluster is not known here yet", query.version);
             return Err(QueryError::Unavailable(why));
         }
-        let Some(state) = self.cluster.state() else {
-            return Err(QueryError::Unavailable("the node has no cluster yet".into()));
-        };
-        match is_cut_by_slots(query) {
-            true => self.holds(&state, query.version, &query.extent),
-            false => Ok(()),
-        }
+        is_held(&self.cluster, query)
     }
 
-    /// Refuses what was planned by an older state and lies elsewhere by this one.
-    fn holds(&self, state: &ClusterState, version: u64, extent: &Extent) -> Result<(), QueryError> {
-        match state.version <= version || state.holds(self.cluster.id(), extent) {
-            true => Ok(()),
-            false => Err(QueryError::Unavailable("the placement has changed".into())),
-        }
+    /// Starts a query, and then makes sure that what it sees was still held here: what the node has given up may be gone.
+    fn answer(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+        let (plan, extent) = (query.plan.clone(), query.extent.clone());
+        let bucket = self.bucket.as_ref().filter(|bucket| bucket.is_in_use());
+        let Some(bucket) = bucket.filter(|_| !extent.ranges.is_empty()).cloned() else {
+            let answers = self.replicas.query(plan, extent, context)?;
+            return is_held(&self.cluster, &query).map(|()| answers);
+        };
+        // In the stream: who asks takes a node for dead that does not begin to answer at once.
+        let cluster = self.cluster.clone();
+        let answers = async move {
+            let answers = bucket.query_within(plan, extent, context).await?;
+            is_held(&cluster, &query).map(|()| answers)
+        };
+        Ok(answers.try_flatten_stream().boxed())
     }
 
     /// Whether this node can give others all of an extent.
@@ -275,7 +198,7 @@ impl LocalNode {
             return unavailable("the state of the transfer is not known here yet");
         }
         let state = self.state()?;
-        self.epochs.applied(&state);
+        self.applied(&state);
         if !self.cluster.unmarked() || !state.holds(self.cluster.id(), &pull.extent) {
             return unavailable("this node is out of sync, or no replica of what is asked for");
         }
@@ -287,8 +210,16 @@ impl LocalNode {
     }
 }
 
-fn is_cut_by_slots(query: &NodeQuery) -> bool {
-    !matches!(query.plan.shape, Shape::Catalogue(_))
+/// Refuses what was planned by an older state and lies elsewhere by the present one. The catalogue is not cut by slots.
+fn is_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), QueryError> {
+    let Some(state) = cluster.state() else {
+        return Err(QueryError::Unavailable("the node has no cluster yet".into()));
+    };
+    let is_cut_by_slots = !matches!(query.plan.shape, Shape::Catalogue(_));
+    match !is_cut_by_slots || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
+        true => Ok(()),
+        false => Err(QueryError::Unavailable("the placement has changed".into())),
+    }
 }
 
 fn unanswered(error: PeerError) -> WriteError {
@@ -353,9 +284,12 @@ impl StorageNode for LocalNode {
         self.eraser.clone().map(|eraser| eraser as Arc<dyn Eraser>)
     }
 
+    fn keeper(&self) -> Option<Arc<dyn Keeper>> {
+        self.keeper.clone()
+    }
+
     async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
         self.come_to(&query).await?;
-        let cut_by_slots = is_cut_by_slots(&query);
         // Whoever asks for nothing wants to know whether this node is there.
         let at_once = query.extent.ranges.is_empty() || query.last_resort;
         let wait = match at_once {
@@ -370,12 +304,9 @@ impl StorageNode for LocalNode {
         // Only now: with its lease the node may have learnt of an order. Also as a last resort, where an error is the lesser evil.
         if let (Some(eraser), Some(state)) = (&self.eraser, self.cluster.state()) {
             eraser.allow_reads(&state)?;
+            self.replicas.follow(&state);
         }
-        let answers = self.replicas.query(query.plan, query.extent.clone(), context)?;
-        // What was to be seen was fixed just now: if the node has given up some of it meanwhile, it may be gone.
-        if cut_by_slots && let Some(state) = self.cluster.state() {
-            self.holds(&state, query.version, &query.extent)?;
-        }
+        let answers = self.answer(query, context)?;
         Ok(answers
             .map(move |part| part.map(|part| with_sync(part, in_sync)))
             .boxed())
@@ -402,6 +333,11 @@ impl PeerNode for LocalNode {
             let why = "the disk that this was for is lost".to_owned();
             return Err(WriteError::Unavailable(why));
         }
+        // Its epoch may have closed a day.
+        if state.epoch < write.epoch && (state.keeping.rules.is_some() || state.keeping.closed_before() > 0) {
+            return Err(WriteError::Unavailable("this node is behind".to_owned()));
+        }
+        self.replicas.follow(&state);
         let replicas = &self.replicas;
         replicas.write(write, state.settings.slots, &state.placement).await?;
         // The hint is deleted then. If this host lost the spans after that, other replicas could not tell that they

@@ -3,6 +3,7 @@
 
 mod answers;
 mod bin;
+mod bucket;
 mod config;
 mod copies;
 mod effect;
@@ -12,6 +13,7 @@ mod gauges;
 mod hint_recipients;
 mod in_sync;
 mod internal;
+mod keeping;
 mod local;
 mod move_effects;
 mod moves;
@@ -22,14 +24,17 @@ mod settings;
 mod single;
 pub mod snapshots;
 mod status;
+mod store;
 mod tenants;
 mod trouble;
 mod waiting;
 
+pub use bucket::{NamedBucket, NodeBucket, OldDaysConfig};
 pub use config::{StorageNodeConfig, command};
 pub use erasure::NodeEraser;
 pub use hint_recipients::recipients;
 pub use internal::{INTERNAL_REQUIRED_RIGHTS, internal_router};
+pub use keeping::NodeKeeper;
 pub use local::LocalNode;
 pub use ready::follow_disk;
 pub use single::SingleSettings;
@@ -53,12 +58,12 @@ use common::rpc::{Credentials, Nodes, WhileIdle, write_frames};
 use common::running::queries_router;
 use common::telemetry::Metrics;
 use common::tls::ServerTls;
-use local::Store;
 use ready::Readiness;
 use snapshots::{ClusterPart, Kind, Snapshots, restore, snapshot_router};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use store::Store;
 use tokio::task::JoinSet;
 
 /// Slots of a cluster that this node makes.
@@ -104,6 +109,7 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
     let given = given_flags(&config, &flags);
     config.server.head_bytes = config.storage.storage_max_head_bytes.bytes();
     let mut termination = Termination::listen()?;
+    let bucket = NamedBucket::open(&config.old_days, &config.storage.storage_data_path)?;
     let (tls, credentials) = security(&config)?;
     let secrets = credentials.cluster_secrets();
     let mut server = Service::new(
@@ -126,7 +132,8 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
         let optional = config.http.access.operator_token_optional;
         server.set_orders(Orders::start(&config.storage.storage_data_path, optional, secrets)?);
     }
-    let node = Node::start(&config, given, &credentials, engine.clone(), listener.local_addr()?).await?;
+    let bound = listener.local_addr()?;
+    let node = Node::start(&config, given, &credentials, engine.clone(), bucket, bound).await?;
     let lifecycle = server.lifecycle().clone();
     let service = StorageService::new(
         node.local.clone(),
@@ -141,6 +148,7 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
         .merge(snapshot_router(node.snapshots.clone()))
         .merge(status::status_router(node.status()))
         .merge(node.tenants.router())
+        .merge(node.bucket.router())
         .merge(queries)
         .merge(grpc);
     let needs = Needs::of(REQUIRED_RIGHTS).and(INTERNAL_REQUIRED_RIGHTS);
@@ -252,6 +260,7 @@ struct Node {
     disk: Arc<RocksDisk>,
     transfers: Transfers,
     tenants: TenantKeeper,
+    bucket: Arc<NodeBucket>,
     tasks: JoinSet<()>,
 }
 
@@ -261,6 +270,7 @@ impl Node {
         given: GivenFlags,
         credentials: &Credentials,
         engine: Arc<Engine>,
+        bucket: NamedBucket,
         bound: SocketAddr,
     ) -> Result<Self, RunError> {
         let hints = engine.hints(config.hints.cluster_max_hint_bytes.bytes());
@@ -284,11 +294,21 @@ impl Node {
         let (written, flags) = (local.written(), &config.transfers);
         let transfers = Transfers::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
         let local = local.with_route(route.clone()).with_eraser(eraser.clone());
+        let keeper = NodeKeeper::in_cluster(engine.clone(), cluster.clone(), local.epochs());
+        let bucket = NodeBucket::in_cluster(
+            bucket,
+            engine.clone(),
+            keeper.clone(),
+            (cluster.clone(), local.epochs()),
+        )?;
+        let local = local.with_keeper(keeper.clone()).with_bucket(bucket.clone());
         let local = Arc::new(local.with_collected(transfers.collected()));
         let tenants = TenantKeeper::in_cluster(engine.clone(), cluster.clone(), route.clone());
         let mut tasks = JoinSet::new();
         tasks.spawn(tenants.clone().watch());
         tasks.spawn(eraser.follow());
+        tasks.spawn(keeper.follow());
+        tasks.spawn(bucket.clone().follow());
         tasks.spawn(follow(
             cluster.clone(),
             engine.clone(),
@@ -301,6 +321,7 @@ impl Node {
         Ok(Self {
             transfers: transfers.repairing(engine.clone()),
             tenants,
+            bucket,
             delivery: HintDelivery::start(
                 hints,
                 recipients(route, cluster.clone()),
@@ -415,6 +436,7 @@ async fn follow(
         if let Some(state) = state {
             local.applied(&state);
             engine.keep_days(state.oldest_day, state.bin.clone(), state.tenants.clone(), state.today);
+            engine.follow_bucket(state.bucket.clone());
             credentials.bind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
             told.tell(&state, cluster.id(), flags, &engine);

@@ -2,10 +2,10 @@
 
 use super::balance::Balance;
 use super::metrics::TransferMetrics;
-use crate::cluster::ClusterNode;
+use crate::cluster::{ClusterNode, ProposeError};
 use crate::hints::Pace;
 use crate::replicas::ReplicaStore;
-use common::cluster::{NodeId, PeerNode};
+use common::cluster::{Command, KeepChange, Making, NodeId, PeerNode};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::RwLock;
@@ -29,4 +29,16 @@ pub(super) struct Node {
     /// Held shared by whoever fetches spans, and alone by whoever drops some: what to drop is decided by one state, and what is
     /// fetched for a transfer of a later one must not go with it
     pub(super) extents: RwLock<()>,
+}
+
+impl Node {
+    /// Before a repair. What is damaged may be of the edition that this node has made, and no other one gives that until it is shown:
+    /// it would be shown with a hole that counts as repaired.
+    pub(super) async fn give_up(&self, making: &Making) -> Result<(), ProposeError> {
+        let attempt = making.attempt;
+        self.cluster
+            .propose(Command::Keep(KeepChange::GiveUp { attempt }))
+            .await
+            .map(drop)
+    }
 }

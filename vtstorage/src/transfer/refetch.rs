@@ -69,6 +69,9 @@ impl Refetch {
         if state.member(id).is_none() || !self.node.cluster.unmarked() {
             return Ok(());
         }
+        if let Some(making) = &state.keeping.making {
+            return Ok(self.node.give_up(making).await?);
+        }
         // The epoch of the first look is kept. That of now is never sealed: each look would begin another one, and none would fetch.
         let last = match &self.last {
             Some((known, last)) if *known == part => *last,

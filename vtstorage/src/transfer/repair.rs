@@ -135,6 +135,10 @@ impl Repair {
         if state.member(id).is_none() || !self.node.cluster.unmarked() {
             return Ok(Outcome::Waits);
         }
+        if let Some(making) = state.keeping.making.as_ref().filter(|making| making.day == day) {
+            self.node.give_up(making).await?;
+            return Ok(Outcome::Waits);
+        }
         let unknown: BTreeSet<Damaged> = parts.iter().filter(|part| part.epoch.is_none()).cloned().collect();
         let found = self.last.entry(day).or_insert_with(|| (unknown.clone(), state.epoch));
         if found.0 != unknown {

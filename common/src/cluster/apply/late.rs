@@ -38,6 +38,10 @@ impl Command {
             Self::Erase(_) => false,
             // The same of a retention or a quota, and the tenant may store less by now.
             Self::Tenant(_) => false,
+            // It closes, hides or deletes, and a node may have begun anew with what it has said that it has made.
+            Self::Keep(_) => false,
+            // It has disks or the bucket delete, and whoever made sure that they may did so long ago.
+            Self::Bucket(_) => false,
             // It is tried until there is a cluster.
             Self::Init { .. } => true,
             // The node could not be asked whether it keeps hints, and may be dead by then.

@@ -1,8 +1,10 @@
 //! The meaning of commands: pure, deterministic, without clocks and I/O. A refused command leaves the state as it was.
 
+pub(super) mod bucket;
 mod days;
 mod duty;
 mod erasures;
+pub(super) mod keeping;
 mod late;
 mod lost;
 mod marks;
@@ -42,6 +44,8 @@ pub fn apply(state: &mut Option<ClusterState>, command: &Command) -> Result<Appl
             let mut events = change(state, command)?;
             if !events.is_empty() {
                 events.extend(transfers::settle(state));
+                keeping::settle(state, &events);
+                bucket::settle(state, &events);
             }
             state.version += u64::from(!events.is_empty());
             if events.iter().any(|event| matches!(event, Event::Placed(_))) {
@@ -155,6 +159,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Ref
         Command::Reunite { part, last_day } => reunite(state, part, *last_day),
         Command::Erase(change) => erasures::change(state, change),
         Command::Tenant(change) => days::change_tenant(state, change),
+        Command::Keep(change) => keeping::change(state, change),
+        Command::Bucket(change) => bucket::change(state, change),
         Command::TakeDuty(taken) => Ok(duty::take(state, taken)),
         command => change_moves(state, command),
     }

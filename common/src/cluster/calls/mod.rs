@@ -4,9 +4,10 @@
 pub(super) mod digest;
 pub(super) mod eraser;
 pub(super) mod figures;
+pub(super) mod keeper;
 pub(super) mod peer;
 
-use crate::cluster::{ClusterState, Duty, Eraser, NodeId, Slot, SlotSet};
+use crate::cluster::{ClusterState, Duty, Eraser, Keeper, NodeId, Slot, SlotSet};
 use crate::contract::{QueryContext, QueryError, WriteError};
 use crate::ids::{Epoch, RequestId, TenantId};
 use crate::query::{Answer, Plan};
@@ -141,6 +142,11 @@ pub trait StorageNode: Send + Sync + 'static {
 
     /// The same node, to be asked about erasures; `None` where its store cannot erase.
     fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+        None
+    }
+
+    /// The same node, to be asked about keep rules; `None` where its store cannot thin days.
+    fn keeper(&self) -> Option<Arc<dyn Keeper>> {
         None
     }
 

@@ -72,7 +72,7 @@ impl Extent {
 
     /// The slots of which an epoch is in it.
     pub fn slots_at(&self, epoch: Epoch) -> SlotSet {
-        let ranges = self.ranges.iter();
+        let (ranges, epoch) = (self.ranges.iter(), epoch.placed());
         let held = ranges.filter(|range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
         held.fold(SlotSet::new(), |mut all, range| {
             all.extend(&range.slots);

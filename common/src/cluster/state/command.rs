@@ -1,8 +1,8 @@
 //! What may be asked of the replicated state: each change of it is one command.
 
 use crate::cluster::{
-    AskedLimit, BinTime, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, Level, MembersKey, Move, NewMember,
-    NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet, TenantChange,
+    AskedLimit, BinTime, BucketChange, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, KeepChange, Level,
+    MembersKey, Move, NewMember, NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet, TenantChange,
 };
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
@@ -177,6 +177,10 @@ pub enum Command {
     Erase(ErasureChange),
     /// An operator gives a tenant a retention or a quota, or something follows from its quota.
     Tenant(TenantChange),
+    /// An operator sets keep rules or undoes a day, or a day comes a step further: it is closed, thinned, or final.
+    Keep(KeepChange),
+    /// A day comes a step further on its way into the bucket, is written anew there, or leaves it.
+    Bucket(BucketChange),
     /// Changes nothing: whoever gets its answer knows the version that all before it have come to.
     Barrier,
     /// Commands up to this level may be proposed from now on: all of these members understand them, and there are no others.
@@ -210,6 +214,8 @@ impl Command {
             Self::AgeBin(_) | Self::EmptyBin { .. } => Level::BIN,
             Self::Erase(_) => Level::ERASURE,
             Self::Tenant(_) => Level::TENANTS,
+            Self::Keep(_) => Level::KEEPING,
+            Self::Bucket(_) => Level::BUCKET,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

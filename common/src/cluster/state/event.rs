@@ -94,6 +94,10 @@ pub enum Event {
     ErasuresChanged,
     /// A tenant has another retention or quota, or sees other days
     TenantsChanged,
+    /// There are other keep rules, or a day has come a step further
+    KeepingChanged,
+    /// A day has come a step further on its way into the bucket, or out of it
+    BucketChanged,
     /// What only a leader of a later release knows
     #[serde(untagged)]
     Newer(serde_json::Value),

@@ -25,8 +25,12 @@ impl Level {
     pub const ERASURE: Self = Self(6);
     /// Tenants can have a retention and a quota of their own.
     pub const TENANTS: Self = Self(7);
+    /// Days can be closed, and thinned by keep rules.
+    pub const KEEPING: Self = Self(8);
+    /// Days can be moved to a bucket.
+    pub const BUCKET: Self = Self(9);
     /// What this program understands.
-    pub const NEWEST: Self = Self::TENANTS;
+    pub const NEWEST: Self = Self::BUCKET;
 }
 
 impl Default for Level {

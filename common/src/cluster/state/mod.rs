@@ -1,11 +1,14 @@
 //! The replicated state of a cluster: small, and the same on every node at the same version.
 
 pub(super) mod bin;
+pub(super) mod bucket;
 pub(super) mod command;
 pub(super) mod duty;
 pub(super) mod erasure;
 pub(super) mod event;
 pub(super) mod flagged;
+pub(super) mod keep_rules;
+pub(super) mod keeping;
 pub(super) mod level;
 pub(super) mod member;
 pub(super) mod members_key;
@@ -19,7 +22,9 @@ pub(super) mod waiting;
 use crate::cluster::{AgreedKey, ClusterId, Duty, Level, Member, NodeId, Settings, Slot, TakenFromFlags, Transfers};
 use crate::ids::Epoch;
 use bin::Bin;
+use bucket::BucketDays;
 use erasure::Erasures;
+use keeping::Keeping;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -109,7 +114,7 @@ impl Placement {
 
     pub(crate) fn entry(&self, slot: Slot, epoch: Epoch) -> Option<&PlacementEntry> {
         let mut newest_first = self.history(slot).iter().rev();
-        newest_first.find(|entry| entry.from <= epoch)
+        newest_first.find(|entry| entry.from <= epoch.placed())
     }
 
     /// The entries of a slot, each with its first and last epoch; the last one has no end.
@@ -186,6 +191,12 @@ pub struct ClusterState {
     /// Those with a retention or a quota of their own
     #[serde(default)]
     pub tenants: Arc<ListedTenants>,
+    /// Closed and thinned days. Others than the storage nodes see only which are closed
+    #[serde(default)]
+    pub keeping: Arc<Keeping>,
+    /// A matter of the storage nodes, which read the bucket for others
+    #[serde(default)]
+    pub bucket: Arc<BucketDays>,
 }
 
 impl ClusterState {
@@ -213,6 +224,8 @@ impl ClusterState {
             members_key: None,
             erasures: Arc::default(),
             tenants: Arc::default(),
+            keeping: Arc::default(),
+            bucket: Arc::default(),
         }
     }
 

@@ -42,6 +42,10 @@ pub enum Refused {
     BadMove(String),
     #[error("{0}")]
     BadErasure(String),
+    #[error("{0}")]
+    BadKeeping(String),
+    #[error("{0}")]
+    BadBucket(String),
     /// Some member may run a release that does not know the command
     #[error("not all storage nodes know this yet: upgrade all of them, and start or remove those that are away")]
     NotAllKnow(Level),

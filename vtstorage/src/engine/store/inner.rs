@@ -6,7 +6,7 @@
 //!
 //! 1. `commit`: who changes which blocks and partitions there are, on the disk and for queries. It is held while chunks are
 //!    written, which can take seconds. Never take it where a client waits: appends and queries do without it.
-//! 2. `merges`' state, or `own_bin`, which is held while it is written down.
+//! 2. `merges`' state; or `own_bin` or `editions`' `writing`, which are held while something is written down.
 //! 3. `erasures`' own lock, then its doors, which appends share. Then the gate of `heads`: appends share it while they log, and sealing has it alone.
 //! 4. The entry of `heads`: who compares a batch with what is stored, which may read blocks, and who swaps rows for copies of them.
 //! 5. `heads`' state, `retired`, and all others: for a few steps in memory. Whoever holds one of these takes no other lock, and
@@ -20,11 +20,13 @@ use crate::engine::store::control::arrivals::Arrivals;
 use crate::engine::store::control::counters::Counters;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::control::day::StoreDay;
+use crate::engine::store::control::editions::EditionControl;
 use crate::engine::store::control::erasures::Erasures;
 use crate::engine::store::control::expiry::ExpiryControl;
 use crate::engine::store::control::flushes::FlushControl;
 use crate::engine::store::control::hints::Hints;
 use crate::engine::store::control::merges::MergeControl;
+use crate::engine::store::control::moved::Moved;
 use crate::engine::store::control::own_bin::OwnBin;
 use crate::engine::store::control::query_cpu::QueryCpu;
 use crate::engine::store::control::retention::StoreRetention;
@@ -40,7 +42,8 @@ use crate::engine::store::log::marks::LogMarks;
 use crate::engine::store::log::record::WalPacker;
 use crate::engine::store::log::unpack::Unpacker;
 use crate::engine::store::memory::heads::{HeadLimits, Heads};
-use crate::engine::store::memory::view::Partitions;
+use crate::engine::store::memory::view::{Partitions, View};
+use crate::engine::store::policy::editions::Sight;
 use crate::engine::store::policy::limits::{DiskLimits, WaitingLimit};
 use crate::engine::store::policy::merge_plan::BLOCK_ROWS;
 use crate::engine::store::policy::retention::Window;
@@ -69,6 +72,7 @@ pub(crate) struct StoreInner {
     pub(crate) chunks: Arc<ChunkStore>,
     pub(crate) heads: Heads,
     pub(crate) erasures: Erasures,
+    pub(crate) editions: EditionControl,
     pub(crate) hints: Hints,
     pub(crate) waiting_events: WaitingEvents,
     pub(crate) dedup: Arc<RequestDedup>,
@@ -102,6 +106,7 @@ pub(crate) struct StoreInner {
     pub(crate) retention: StoreRetention,
     /// Which days are shown, and which are in the bin
     pub(crate) retention_floor: RetentionFloor,
+    pub(crate) moved: Moved,
     /// Where the store is alone
     pub(crate) own_bin: Mutex<OwnBin>,
     /// While there are days before this one, the bin does not count for `limits`: see `upkeep::limits`
@@ -155,6 +160,7 @@ impl StoreInner {
             hints: found.hints,
             waiting_events: WaitingEvents::default(),
             erasures: Erasures::default(),
+            editions: EditionControl::default(),
             dedup: Arc::new(RequestDedup::new(config.storage_max_seen_requests)),
             packer: WalPacker::default(),
             unpacker: Unpacker::default(),
@@ -180,6 +186,7 @@ impl StoreInner {
             damages,
             retention: StoreRetention::default(),
             retention_floor: RetentionFloor::default(),
+            moved: Moved::default(),
             own_bin: Mutex::default(),
             spared_before: AtomicU32::default(),
             day: StoreDay::default(),
@@ -193,6 +200,20 @@ impl StoreInner {
             rocks,
             log_marks,
             chunks,
+        }
+    }
+
+    /// All days that the disk is to have, with the editions that somebody sees.
+    pub(crate) fn view_for(&self, sight: Sight) -> View {
+        // An edition is there before it is shown, and is deleted after it no longer is. So the blocks fit the editions if these were
+        // the same before and after.
+        loop {
+            let (editions, mut view) = (self.editions.get(), self.heads.view());
+            if Arc::ptr_eq(&editions, &self.editions.get()) {
+                view.keep_from(self.moved.days().on_disks_from);
+                view.keep_editions(editions, sight);
+                return view;
+            }
         }
     }
 

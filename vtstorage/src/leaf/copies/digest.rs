@@ -33,7 +33,8 @@ impl Leaf<'_> {
             return Err(StorageError::corrupt("store", "some of it is damaged"));
         }
         let (finder, doors) = (self.0.block_finder(), self.0.doors());
-        background::done(move || digest_apart(&view, &extent, &doors, &|block, why| finder.unreadable(block, why))).await
+        background::done(move || digest_apart(&view, &extent, &doors, &|block, why| finder.unreadable(block, why)))
+            .await
     }
 
     /// The same of one day (since 1970-01-01, UTC) that is closed and final, without the traces that `doors` may name.
@@ -55,7 +56,11 @@ impl Leaf<'_> {
             return Err(StorageError::corrupt("store", "some of the day is damaged"));
         }
         let (view, finder) = (view.of_days(range_of(day)), self.0.block_finder());
-        let work = move || digest_of(&view, &extent, &doors, false, &|block, why| finder.unreadable(block, why));
+        let work = move || {
+            digest_of(&view, &extent, &doors, false, &|block, why| {
+                finder.unreadable(block, why)
+            })
+        };
         background::done(work).await
     }
 }

@@ -89,7 +89,7 @@ impl Leaf<'_> {
     }
 }
 
-fn range_of(day: u32) -> TimeRange {
+pub(super) fn range_of(day: u32) -> TimeRange {
     let first = u64::from(day) * NANOS_PER_DAY;
     TimeRange::new(UnixNanos(first), UnixNanos(first + (NANOS_PER_DAY - 1)))
 }
@@ -186,11 +186,15 @@ impl Export {
 pub(super) fn message(batch: &SpanBatch, rows: &[usize], slots: u16) -> Result<ReplicaWrite, StorageError> {
     let mut out = MessageWriter::with_capacity(MESSAGE);
     batch.write_otlp(rows.to_vec(), &mut out)?;
-    let otlp = out.finish();
+    packed(batch, rows, slots, &out.finish())
+}
+
+/// The same, where these rows are written as `otlp`.
+pub(super) fn packed(batch: &SpanBatch, rows: &[usize], slots: u16, otlp: &[u8]) -> Result<ReplicaWrite, StorageError> {
     let length = u32::try_from(otlp.len()).map_err(|_| StorageError::corrupt("spans", "more than 4 GiB at once"))?;
     let hashes = rows.iter().filter_map(|row| batch.rows.get(*row)).map(|row| row.hash);
     let slots: SlotSet = hashes.map(|hash| Slot::of_hash(hash, slots)).collect();
-    let payload = zstd::bulk::compress(&otlp, LEVEL).map_err(|e| StorageError::Directory(e.to_string()))?;
+    let payload = zstd::bulk::compress(otlp, LEVEL).map_err(|e| StorageError::Directory(e.to_string()))?;
     Ok(ReplicaWrite {
         tenant: batch.tenant,
         epoch: batch.epoch,
@@ -206,7 +210,7 @@ pub(super) fn message(batch: &SpanBatch, rows: &[usize], slots: u16) -> Result<R
 }
 
 /// Ranges cut into portions of up to so many rows.
-fn portions(ranges: &[Range<u32>], rows: usize) -> Vec<Vec<Range<u32>>> {
+pub(super) fn portions(ranges: &[Range<u32>], rows: usize) -> Vec<Vec<Range<u32>>> {
     let (mut portions, mut portion, mut taken) = (Vec::new(), Vec::new(), 0);
     for range in ranges {
         let mut range = range.clone();

@@ -7,7 +7,7 @@ use crate::engine::error::StorageError;
 use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
 use crate::engine::store::View;
 use crate::leaf::extent::RowExtent;
-use common::ids::{SpanId, TenantId, TraceId};
+use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::query::{Column, SpanField};
 use common::span::duration_nanos;
 use common::time::UnixNanos;
@@ -16,6 +16,8 @@ use common::time::UnixNanos;
 pub(super) struct Identities<F> {
     /// Spans of this day only
     day: Option<u32>,
+    /// A span has another identity in the thinned edition of its day than in the whole one
+    are_editions_apart: bool,
     bytes: Vec<u8>,
     each: F,
 }
@@ -24,6 +26,7 @@ pub(super) struct Identities<F> {
 pub(super) type Unreadable<'a> = dyn Fn(&StoredBlock, &StorageError) + 'a;
 
 struct Identity<'a> {
+    is_thinned: bool,
     tenant: TenantId,
     trace: TraceId,
     span: SpanId,
@@ -38,9 +41,16 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
     pub(super) fn new(day: Option<u32>, each: F) -> Self {
         Self {
             day,
+            are_editions_apart: false,
             bytes: Vec::new(),
             each,
         }
+    }
+
+    /// For who has to have both editions.
+    pub(super) fn with_editions_apart(mut self) -> Self {
+        self.are_editions_apart = true;
+        self
     }
 
     /// Visits the spans of a view that are in the extent. `unreadable` is told of a block that cannot be read.
@@ -99,7 +109,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
             };
             rows.keep_within(&mut want);
             if !want.is_empty() {
-                self.visit_rows(&mut rows, *tenant, &want)?;
+                self.visit_rows(&mut rows, (*tenant, block.epoch()), &want)?;
             }
         }
         Ok(())
@@ -110,6 +120,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
         let Some(span) = batch.rows.get(row) else { return };
         if self.day.is_none_or(|day| UnixNanos(span.start).day() == day) {
             self.visit(&Identity {
+                is_thinned: batch.epoch.is_thinned(),
                 tenant: batch.tenant,
                 trace: span.trace_id,
                 span: span.span_id,
@@ -121,7 +132,12 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
         }
     }
 
-    fn visit_rows(&mut self, rows: &mut BlockRows<'_>, tenant: TenantId, want: &RowSet) -> Result<(), StorageError> {
+    fn visit_rows(
+        &mut self,
+        rows: &mut BlockRows<'_>,
+        (tenant, epoch): (TenantId, Epoch),
+        want: &RowSet,
+    ) -> Result<(), StorageError> {
         let mut load = |field| {
             let loaded = rows.load(&Column::Field(field), want)?;
             loaded.ok_or_else(|| StorageError::corrupt("column", "every span has one"))
@@ -133,6 +149,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
             [&traces, &spans, &kinds, &starts, &names, &durations].map(Cursor::new);
         for row in want.iter() {
             let identity = Identity {
+                is_thinned: epoch.is_thinned(),
                 tenant,
                 trace: trace.at(row, trace_of)?,
                 span: span.at(row, span_of)?,
@@ -154,6 +171,10 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
         self.bytes.extend(of.kind.to_be_bytes());
         self.bytes.extend(of.start.to_be_bytes());
         self.bytes.extend_from_slice(of.name);
+        if self.are_editions_apart && of.is_thinned {
+            // No name ends so: it is no UTF-8.
+            self.bytes.push(0xff);
+        }
         (self.each)(of.trace, &self.bytes, of.duration);
     }
 }

@@ -88,7 +88,8 @@ impl Leaf<'_> {
         let mut is_new = Vec::with_capacity(batch.rows.len());
         let mut identities = Identities::new(None, |_, identity: &[u8], duration| {
             is_new.push(known.add(identity, duration));
-        });
+        })
+        .with_editions_apart();
         (0..batch.rows.len()).for_each(|row| identities.visit_row(&batch, row));
         let rows = is_new.iter().enumerate().filter(|(_, new)| **new);
         let missing: Vec<usize> = rows.map(|(row, _)| row).collect();
@@ -124,7 +125,8 @@ fn known(view: &View, day: u32, extent: Extent, unreadable: &Unreadable<'_>) -> 
     let mut known = DaySpans::default();
     let mut identities = Identities::new(Some(day), |_, identity: &[u8], duration| {
         known.add(identity, duration);
-    });
+    })
+    .with_editions_apart();
     identities.visit_view(view, &RowExtent::new(extent), unreadable)?;
     Ok(known)
 }

@@ -38,7 +38,9 @@ impl Leaf<'_> {
     pub fn stored(self, extent: Extent) -> Stored {
         let (view, extent) = (self.0.stored_view(), RowExtent::new(extent));
         let mut known = DaySpans::default();
-        Identities::new(None, adding_to(&mut known)).visit_heads(&view, &extent);
+        Identities::new(None, adding_to(&mut known))
+            .with_editions_apart()
+            .visit_heads(&view, &extent);
         Stored {
             view,
             finder: self.0.block_finder(),
@@ -79,7 +81,8 @@ impl Stored {
         let mut is_known = Vec::with_capacity(batch.rows.len());
         let mut identities = Identities::new(None, |_, identity: &[u8], duration| {
             is_known.push(self.known.has(identity, duration))
-        });
+        })
+        .with_editions_apart();
         (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
         let rows = batch.rows.iter().zip(&is_known);
         let mut hashes: Vec<u64> = rows.filter(|(_, known)| !**known).map(|(row, _)| row.hash).collect();
@@ -87,7 +90,7 @@ impl Stored {
         let blocks = self.finder.blocks_of_traces(&self.view, batch.tenant, &hashes)?;
         for block in blocks.into_iter().flatten() {
             if self.read.insert((block.day, block.id)) {
-                let mut identities = Identities::new(None, adding_to(&mut self.known));
+                let mut identities = Identities::new(None, adding_to(&mut self.known)).with_editions_apart();
                 let visited = identities.visit_block(&self.view, &block, &self.extent);
                 visited.inspect_err(|why| self.finder.unreadable(&block, why))?;
             }

@@ -68,6 +68,8 @@ counters! {
     tenants_expired_rows = "vt_tenant_rows_deleted_total": "spans that their tenant no longer kept, deleted from days that other tenants keep",
     erased_rows = "vt_rows_erased_total": "stored spans that were erased, or lost an attribute, by an order",
     erased_arrivals = "vt_erased_arrivals_total": "spans that an order to erase names, and that came again: dropped, or stored without the attribute",
+    closed_arrivals = "vt_closed_day_spans_dropped_total": "spans of closed days that reached this storage node, and were dropped",
+    surplus_rows = "vt_edition_rows_deleted_total": "spans deleted with an edition of a day: the whole one once it is thinned for good, the thinned one after an undo",
     dropped_partitions = "vt_partitions_dropped_total": "partitions dropped by retention",
     quarantined_records = "vt_quarantined_records_total": "log records that could not be read and were put aside",
     log_losses = "vt_log_losses_total": "starts at which the log lacked acknowledged spans, or may have lacked them",

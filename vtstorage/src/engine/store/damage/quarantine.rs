@@ -30,7 +30,7 @@ impl StoreInner {
         let part = Damaged {
             day,
             block: Some(id.0),
-            epoch: Some(block.epoch().0),
+            epoch: Some(block.epoch().placed().0),
             starts: Some((block.summary.min_start, block.summary.max_start)),
             why: why.to_string(),
             came: None,

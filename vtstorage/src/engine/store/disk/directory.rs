@@ -21,8 +21,10 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The version of the directory's layout that this program writes.
-const FORMAT: u32 = 1;
+/// The version of a new directory.
+const FIRST_FORMAT: u32 = 1;
+/// That of one which may hold two editions of a day: an earlier program would show both.
+const FORMAT: u32 = 2;
 
 const FORMAT_LABEL: &str = "vtstorage format ";
 
@@ -34,6 +36,8 @@ pub(crate) struct Directory {
     /// In the file as 32 hexadecimal digits
     pub(crate) incarnation: Incarnation,
     pub(crate) reserve: Arc<Reserve>,
+    /// Whether this process has raised the format
+    has_editions: parking_lot::Mutex<bool>,
     _lock: File,
 }
 
@@ -64,8 +68,19 @@ impl Directory {
             data,
             incarnation,
             reserve: Arc::new(reserve),
+            has_editions: false.into(),
             _lock: lock,
         })
+    }
+
+    /// To be called before a span of a thinned edition is stored.
+    pub(crate) fn allow_editions(&self) -> Result<(), StorageError> {
+        let mut is_raised = self.has_editions.lock();
+        if !*is_raised {
+            write(&self.data.join("format"), &format!("{FORMAT_LABEL}{FORMAT}\n"))?;
+            *is_raised = true;
+        }
+        Ok(())
     }
 }
 
@@ -106,14 +121,14 @@ fn lock(path: &Path) -> Result<File, StorageError> {
 
 fn check_format(path: &Path) -> Result<(), StorageError> {
     let Some(text) = read(path)? else {
-        return write(path, &format!("{FORMAT_LABEL}{FORMAT}\n"));
+        return write(path, &format!("{FORMAT_LABEL}{FIRST_FORMAT}\n"));
     };
     let version = text
         .trim()
         .strip_prefix(FORMAT_LABEL.trim())
         .and_then(|v| v.trim().parse::<u32>().ok());
     match version {
-        Some(FORMAT) => Ok(()),
+        Some(FIRST_FORMAT | FORMAT) => Ok(()),
         Some(found) if found > FORMAT => Err(StorageError::newer("the data directory", found, FORMAT)),
         _ => Err(failed(path, &format!("not a version of the format: {:?}", text.trim()))),
     }
@@ -186,13 +201,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         drop(Directory::open(root.path()).unwrap());
         let format = root.path().join("data/format");
-        fs::write(&format, "vtstorage format 2\n").unwrap();
+        fs::write(&format, "vtstorage format 3\n").unwrap();
         let refused = Directory::open(root.path()).unwrap_err();
         assert!(
             matches!(
                 refused,
                 StorageError::NewerFormat {
-                    found: 2,
+                    found: 3,
                     known: FORMAT,
                     ..
                 }

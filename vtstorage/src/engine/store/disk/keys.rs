@@ -11,6 +11,8 @@
 //! | `default` | `mlog_mark` | number and time of the last mark in the log: u64, u64 |
 //! | `default` | `ma` time u64 | the first block that was made from then on: u64 |
 //! | `default` | `merasures` | JSON: the orders to erase of a store that is alone |
+//! | `default` | `mkeeping` | JSON: the keep rules and the thinned days of a store that is alone |
+//! | `default` | `mthinned` | JSON: the days whose whole edition this store has begun to delete |
 //! | `default` | `e` id u64 | JSON: how far the store has come with an erasure |
 //! | `default` | `l` id u64 | the list of an erasure, as text |
 //! | `default` | `w` day u32 | empty: files of the day may hold what was erased |
@@ -62,11 +64,17 @@ pub(crate) const RETENTION: &[u8] = b"mretention";
 pub(crate) const BIN: &[u8] = b"mbin";
 /// Key of the retentions and quotas of tenants in a store that is alone.
 pub(crate) const TENANTS: &[u8] = b"mtenants";
+/// The days that a store has moved to a bucket while it was alone.
+pub(crate) const BUCKET: &[u8] = b"mbucket";
 /// Key of the first day that a limit of the disk has left when it was accepted.
 pub(crate) const SPARED: &[u8] = b"mspared";
 
 /// Key of the orders to erase of a store that is alone.
 pub(crate) const ORDERS: &[u8] = b"merasures";
+/// Key of the keep rules and the thinned days of a store that is alone.
+pub(crate) const KEEPING: &[u8] = b"mkeeping";
+/// Key of the days whose whole edition the store has begun to delete.
+pub(crate) const THINNED_FOR_GOOD: &[u8] = b"mthinned";
 /// Keys that are never in an index, before and behind all that are.
 pub(crate) const AROUND_NAMES: [&[u8]; 2] = [b"a", b"z"];
 

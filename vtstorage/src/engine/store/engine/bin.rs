@@ -5,6 +5,7 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::control::own_bin::OwnBin;
 use crate::engine::store::memory::view::View;
+use crate::engine::store::policy::editions::Sight;
 use common::cluster::{Bin, BinFigures, Lot};
 use common::config::Period;
 use std::ops::Range;
@@ -13,7 +14,11 @@ impl Engine {
     /// As [`Self::view`], with the days in the bin: for whoever copies, compares or drops what is stored. They have to be where they
     /// belong when they are brought back.
     pub fn stored_view(&self) -> View {
-        let mut view = self.inner.heads.view();
+        self.stored_view_for(Sight::Copies)
+    }
+
+    pub(super) fn stored_view_for(&self, sight: Sight) -> View {
+        let mut view = self.inner.view_for(sight);
         view.keep_from_each(self.inner.retention_floor.stored());
         view
     }

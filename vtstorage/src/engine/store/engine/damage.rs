@@ -5,6 +5,7 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::disk::damage_record::Damaged;
 use crate::engine::store::memory::view::View;
+use crate::engine::store::policy::editions::Sight;
 use common::cluster::Extent;
 use common::ids::TenantId;
 use common::time::TimeRange;
@@ -27,18 +28,14 @@ impl Engine {
 
     /// What queries of a tenant see now, and whether of what is asked for something is missing in it. Damage in the bin is none of theirs.
     pub fn view_of(&self, tenant: TenantId, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
-        let (mut view, lacks) = self.stored_view_of(self.kept_of(tenant, range), extent);
+        let (mut view, lacks) = self.view_for(Sight::Shown, self.kept_of(tenant, range), extent);
         view.keep_from(self.first_day_of(tenant));
         (view, lacks)
     }
 
-    /// The same with the days in the bin.
+    /// The same with the days in the bin, and with both editions of a day that can still be undone.
     pub fn stored_view_of(&self, range: TimeRange, extent: Option<&Extent>) -> (View, bool) {
-        let damages = &self.inner.damages;
-        let (generation, before) = (damages.generation(), self.lacks_damaged(range, extent));
-        let view = self.stored_view();
-        // What was put aside or brought back meanwhile may be missing in this view only.
-        (view, before || damages.generation() != generation)
+        self.view_for(Sight::Copies, range, extent)
     }
 
     /// Nobody has copies of what the log has lost: it is told once, and missed no longer.

@@ -3,16 +3,21 @@
 
 mod bin;
 mod damage;
+mod editions;
 mod erasure;
+mod moved;
 mod open;
 mod replica;
 mod tenants;
 mod usage;
 
+pub use editions::Surplus;
+
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{blocking, no_thread};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::View;
+use crate::engine::store::policy::editions::Sight;
 use crate::engine::store::policy::limits::WaitingLimit;
 use crate::engine::store::setup::config::StorageConfig;
 use crate::engine::store::setup::disk_watch::{DiskWatch, SilentDisk};
@@ -95,7 +100,7 @@ impl Engine {
     /// What queries see now: all that was acknowledged before and is not in the bin, each span once. It has the days that any tenant
     /// sees; [`Self::view_of`] has those of one.
     pub fn view(&self) -> View {
-        let mut view = self.inner.heads.view();
+        let mut view = self.inner.view_for(Sight::Shown);
         view.keep_from_each(self.inner.retention_floor.shown());
         view
     }

@@ -55,8 +55,10 @@ fn open_directory(
     let may_lack_spans = opened.is_lacking || is_damaged;
     inner.counters.log_losses.add(u64::from(may_lack_spans));
     inner.recall_erasures()?;
+    inner.recall_editions()?;
     inner.recall_day()?;
     inner.recall_limits()?;
+    inner.recall_bucket()?;
     inner.recall_retention()?;
     inner.recall_bin()?;
     if is_damaged {

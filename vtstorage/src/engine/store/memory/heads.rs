@@ -376,6 +376,7 @@ impl Heads {
             revision: state.revision,
             first_start: 0,
             first_days: None,
+            editions: None,
         }
     }
 

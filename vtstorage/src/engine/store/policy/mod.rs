@@ -2,6 +2,7 @@
 
 pub(super) mod cache_budget;
 pub(super) mod disk_floor;
+pub(super) mod editions;
 pub(super) mod first_days;
 pub(super) mod limits;
 pub(super) mod merge_plan;

@@ -6,19 +6,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 macro_rules! failpoints {
-    ($($(#[$doc:meta])* $point:ident = $name:literal,)*) => {
+    ($($(#[$of:meta])* $group:ident { $($(#[$doc:meta])* $point:ident = $name:literal,)* })*) => {
         /// A step between two that persist something.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Failpoint {
-            $($(#[$doc])* $point,)*
+            $($($(#[$doc])* $point,)*)*
         }
 
         impl Failpoint {
-            pub const ALL: &[Self] = &[$(Self::$point,)*];
+            $($(#[$of])* pub const $group: &[Self] = &[$(Self::$point,)*];)*
+            const KNOWN: &[Self] = &[$($(Self::$point,)*)*];
 
             pub fn name(self) -> &'static str {
                 match self {
-                    $(Self::$point => $name,)*
+                    $($(Self::$point => $name,)*)*
                 }
             }
         }
@@ -26,36 +27,67 @@ macro_rules! failpoints {
 }
 
 failpoints! {
-    /// A batch is decoded, not in the log.
-    BeforeWal = "wal.before",
-    /// A batch is in the log, not in a head, not acknowledged.
-    AfterWal = "wal.after",
-    /// A head is sealed.
-    FlushSealed = "flush.sealed",
-    /// The chunks of one of the blocks are written.
-    FlushChunk = "flush.chunk",
-    /// All chunks are written, no header is.
-    FlushChunks = "flush.chunks",
-    /// The flush is committed, queries do not see its blocks yet.
-    FlushCommitted = "flush.committed",
-    /// Queries see the blocks.
-    FlushDone = "flush.done",
-    /// The chunks of merged blocks are written.
-    MergeChunks = "merge.chunks",
-    /// The merge is committed, queries still see its inputs.
-    MergeCommitted = "merge.committed",
-    /// The inputs of a merge are about to be deleted.
-    MergeDelete = "merge.delete",
-    /// A partition is recorded as being made.
-    PartitionRecorded = "partition.recorded",
-    /// One of its two column families is made.
-    PartitionHalfMade = "partition.half_made",
-    /// Both are made, it is not recorded as live.
-    PartitionMade = "partition.made",
-    /// A partition is recorded as being dropped.
-    PartitionDropRecorded = "partition.drop_recorded",
-    /// One of its two column families is dropped.
-    PartitionHalfDropped = "partition.half_dropped",
+    /// Those that all spans pass.
+    ALL {
+        /// A batch is decoded, not in the log.
+        BeforeWal = "wal.before",
+        /// A batch is in the log, not in a head, not acknowledged.
+        AfterWal = "wal.after",
+        /// A head is sealed.
+        FlushSealed = "flush.sealed",
+        /// The chunks of one of the blocks are written.
+        FlushChunk = "flush.chunk",
+        /// All chunks are written, no header is.
+        FlushChunks = "flush.chunks",
+        /// The flush is committed, queries do not see its blocks yet.
+        FlushCommitted = "flush.committed",
+        /// Queries see the blocks.
+        FlushDone = "flush.done",
+        /// The chunks of merged blocks are written.
+        MergeChunks = "merge.chunks",
+        /// The merge is committed, queries still see its inputs.
+        MergeCommitted = "merge.committed",
+        /// The inputs of a merge are about to be deleted.
+        MergeDelete = "merge.delete",
+        /// A partition is recorded as being made.
+        PartitionRecorded = "partition.recorded",
+        /// One of its two column families is made.
+        PartitionHalfMade = "partition.half_made",
+        /// Both are made, it is not recorded as live.
+        PartitionMade = "partition.made",
+        /// A partition is recorded as being dropped.
+        PartitionDropRecorded = "partition.drop_recorded",
+        /// One of its two column families is dropped.
+        PartitionHalfDropped = "partition.half_dropped",
+    }
+    /// Those of a day that is moved to a bucket, or written anew there.
+    BUCKET {
+        /// A run is in the bucket, and was not read back.
+        BucketWritten = "bucket.written",
+        /// All runs of this node were read back, and nobody knows of them.
+        BucketCompared = "bucket.compared",
+        /// The others know of them.
+        BucketTold = "bucket.told",
+        /// The disks are to let go of a day.
+        BucketReleased = "bucket.released",
+        /// A day is written anew, and its former runs are still read.
+        BucketRewritten = "bucket.rewritten",
+        /// What no day needs is about to be deleted.
+        BucketSweep = "bucket.sweep",
+    }
+    /// Those of a day that is thinned.
+    THINNING {
+        /// What is kept of one block is in the log.
+        EditionBlockWritten = "edition.block_written",
+        /// The thinned edition is on the disk, and nobody knows of it.
+        EditionMade = "edition.made",
+        /// The others know of it.
+        EditionTold = "edition.told",
+        /// The day is noted as thinned for good, nothing of it is deleted.
+        EditionFinal = "edition.final",
+        /// One block of an edition is deleted.
+        EditionBlockDeleted = "edition.block_deleted",
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -82,8 +114,8 @@ impl Failpoints {
         let hits = hits
             .parse()
             .map_err(|_| format!("expected a number of hits, got {hits:?}"))?;
-        let point = Failpoint::ALL.iter().find(|point| point.name() == name);
-        let known = || Failpoint::ALL.iter().map(|p| p.name()).collect::<Vec<_>>().join(", ");
+        let point = Failpoint::KNOWN.iter().find(|point| point.name() == name);
+        let known = || Failpoint::KNOWN.iter().map(|p| p.name()).collect::<Vec<_>>().join(", ");
         let point = *point.ok_or_else(|| format!("no failpoint {name:?}; there are: {}", known()))?;
         Ok(Self::armed(point, hits, Action::Abort))
     }
@@ -140,7 +172,7 @@ mod tests {
 
     #[test]
     fn names_are_read() {
-        for point in Failpoint::ALL {
+        for point in Failpoint::KNOWN {
             assert_eq!(
                 Failpoints::aborting(&format!("{}:3", point.name()))
                     .unwrap()

@@ -49,7 +49,7 @@ pub(super) struct Logged {
 impl From<StorageError> for WriteError {
     fn from(e: StorageError) -> Self {
         match e {
-            StorageError::Closed => Self::Unavailable(e.to_string()),
+            StorageError::Closed | StorageError::DayClosed(_) => Self::Unavailable(e.to_string()),
             StorageError::Full(reason) => Self::ReadOnly {
                 reason,
                 retry_after: RETRY_READ_ONLY,
@@ -177,7 +177,7 @@ impl StoreInner {
         Ok(self.log_record(decoded, &record, now, ticket, Sameness::WithParts)?)
     }
 
-    /// Logs a batch, as this record, and makes it visible: without what is erased. `None` where nothing else is in it.
+    /// Logs a batch, as this record, and makes it visible: without what is erased or of closed days. `None` where nothing else is in it.
     pub(super) fn log_record(
         &self,
         batch: HeadBatch,
@@ -188,7 +188,8 @@ impl StoreInner {
     ) -> Result<Option<Logged>, StorageError> {
         // Held until the batch is in a head: see `Erasures::doors`.
         let doors = self.erasures.doors.read();
-        let sifted = self.sift(&batch.batch, &doors)?;
+        let open = self.without_closed_days(&batch, sameness)?;
+        let sifted = self.sift(open.as_ref().unwrap_or(&batch.batch), &doors)?.or(open);
         let spans = self.take_events(sifted.as_ref().unwrap_or(&batch.batch), &doors)?;
         let logged = |bucket| Logged {
             bucket,

@@ -98,6 +98,9 @@ impl StoreInner {
         if taken.batch.batch.rows.is_empty() {
             return Ok(None);
         }
+        if write.epoch.is_thinned() {
+            self.rocks.directory().allow_editions()?;
+        }
         self.check_age(&taken.batch, now)?;
         Ok(self.log_record(taken.batch, &taken.record, now, ticket, sameness)?)
     }

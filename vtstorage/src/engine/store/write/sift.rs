@@ -1,13 +1,18 @@
-//! Takes out of batches and messages what is erased.
+//! Takes out of batches and messages what is erased, and what comes too late for its day.
 
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::error::StorageError;
 use crate::engine::store::inner::StoreInner;
+use crate::engine::store::memory::view::HeadBatch;
 use common::cluster::ReplicaWrite;
+use common::date::Date;
 use common::erasure::{Doors, Verdict};
+use common::ids::Epoch;
 use common::otlp::encode::protobuf;
 use common::otlp::write::MessageWriter;
 use common::span::Span;
+use common::span::repeats::Sameness;
+use common::time::UnixNanos;
 
 /// Fast: what is packed here is read once.
 const LEVEL: i32 = 1;
@@ -54,6 +59,35 @@ impl StoreInner {
         let rest = self.rest_of(batch, doors)?;
         rest.map(|rest| self.decode(batch.tenant, batch.epoch, rest))
             .transpose()
+    }
+
+    /// What is left of a client's batch without spans of closed days; `None` where that is all of it. Receivers have left those out
+    /// and said so, unless they run an earlier release, or the day was closed meanwhile.
+    pub(super) fn without_closed_days(
+        &self,
+        head: &HeadBatch,
+        sameness: Sameness,
+    ) -> Result<Option<SpanBatch>, StorageError> {
+        // Copies that nodes give each other are of any day.
+        if matches!(sameness, Sameness::Identical) {
+            return Ok(None);
+        }
+        let (batch, first) = (&head.batch, UnixNanos(head.min_start).day());
+        let closed_before = self.editions.get().keeping.closed_at(batch.epoch);
+        if first >= closed_before {
+            return Ok(None);
+        }
+        // Only a store that is alone can refuse: what a replica refuses comes again as a hint, for ever.
+        if batch.epoch == Epoch(0) {
+            return Err(StorageError::DayClosed(Date(first)));
+        }
+        let late = (0..)
+            .zip(&batch.rows)
+            .filter(|(_, row)| UnixNanos(row.start).day() < closed_before);
+        let rows: Vec<_> = late.map(|(row, _)| (row, None)).collect();
+        self.counters.closed_arrivals.add(rows.len() as u64);
+        self.decode(batch.tenant, batch.epoch, Sifted { rows }.rest(batch)?)
+            .map(Some)
     }
 
     fn rest_of(&self, batch: &SpanBatch, doors: &Doors) -> Result<Option<Vec<u8>>, StorageError> {

@@ -21,7 +21,7 @@ fn everything() -> Extent {
 }
 
 fn of(view: &View) -> BTreeMap<Slot, SlotDigest> {
-    digest(view, &everything(), &Doors::default(), &|_, _| {}).unwrap()
+    digest_apart(view, &everything(), &Doors::default(), &|_, _| {}).unwrap()
 }
 
 proptest! {
@@ -38,8 +38,8 @@ proptest! {
         let (a, b) = (view(&spans, one), view(&repeated, other));
         prop_assert_eq!(of(&a), of(&b));
         let (low, high): (SlotSet, SlotSet) = ((0..cut).map(Slot).collect(), (cut..SLOTS).map(Slot).collect());
-        let mut parts = digest(&a, &extent((0, 5), low), &Doors::default(), &|_, _| {}).unwrap();
-        parts.extend(digest(&a, &extent((0, 0), high), &Doors::default(), &|_, _| {}).unwrap());
+        let mut parts = digest_apart(&a, &extent((0, 5), low), &Doors::default(), &|_, _| {}).unwrap();
+        parts.extend(digest_apart(&a, &extent((0, 0), high), &Doors::default(), &|_, _| {}).unwrap());
         prop_assert_eq!(of(&a), parts);
     }
 
@@ -76,7 +76,7 @@ fn other_epochs_are_not_looked_at() {
     };
     let view = view_under(&some_spans(), spread, |part| Epoch(part as u32));
     let spans = |epochs| {
-        digest(
+        digest_apart(
             &view,
             &extent(epochs, SlotSet::all(SLOTS)),
             &Doors::default(),

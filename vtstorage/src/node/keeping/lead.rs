@@ -1,0 +1,128 @@
+//! The leader has days closed and thinned, and lets the time pass in which they can be undone: by its own uptime, as for the bin.
+
+use super::ledger::Agreed;
+use super::{LOOK, NodeKeeper};
+use common::cluster::{KeepChange, Keeping, ThinStage};
+use common::date::Date;
+use common::time::UnixNanos;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// In seconds: so much of the time to undo is lost with a leader at most, which only makes it longer.
+const ROUND: u64 = 300;
+/// After replicas have differed, as they do when a tenant's day expires meanwhile. Each pause is twice as long as the one before.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(3_600));
+
+/// Of one time as the leader.
+#[derive(Default)]
+struct Leader {
+    /// Since when nobody has aged the days, at least; and which these are
+    aged: Option<(Instant, Vec<u32>)>,
+    differs_since: Option<Instant>,
+    pause: Duration,
+}
+
+/// The days that can be undone, each with the seconds that are left for it.
+fn undoable(keeping: &Keeping) -> impl Iterator<Item = (u32, u64)> + '_ {
+    keeping.days.iter().filter_map(|(day, of)| match of.stage {
+        ThinStage::Undoable { left_seconds, .. } => Some((*day, left_seconds)),
+        _ => None,
+    })
+}
+
+pub(super) fn day_to_finish(keeping: &Keeping) -> Option<u32> {
+    undoable(keeping)
+        .filter(|(_, left)| *left == 0)
+        .map(|(day, _)| day)
+        .last()
+}
+
+impl NodeKeeper {
+    pub(super) async fn lead(&self) {
+        let mut leader = Leader::default();
+        loop {
+            sleep(LOOK).await;
+            let keeping = self.ledger.keeping();
+            let is_idle = keeping.rules.is_none() && undoable(&keeping).next().is_none();
+            let Some(now) = (!is_idle && self.ledger.leads())
+                .then(|| self.ledger.agreed())
+                .flatten()
+            else {
+                leader = Leader::default();
+                continue;
+            };
+            let changes = [leader.age(&now.keeping), leader.give_up(&now.keeping)];
+            for change in changes.into_iter().chain(self.steps(&now)).flatten() {
+                match self.ledger.change(change.clone()).await {
+                    Ok(()) => tell(&change),
+                    Err(why) => tracing::debug!(%why, ?change, "a day cannot come a step further yet"),
+                }
+            }
+        }
+    }
+
+    pub(super) fn steps(&self, now: &Agreed) -> [Option<KeepChange>; 3] {
+        let (keeping, facts) = (&now.keeping, &now.facts);
+        let is_sound = |day: &u32| *day >= facts.first_day && self.ledger.is_sound(now, *day).is_ok();
+        let finish = day_to_finish(keeping).filter(is_sound);
+        // One day more than is thinned: traces go on over midnight.
+        let due_before = facts.today.map_or(0, |today| keeping.due_before(today));
+        let before = Some(due_before + 1).filter(|before| due_before > 0 && *before > keeping.closed_before());
+        // A store that was alone may have thinned days that its cluster does not know of yet.
+        let is_adopted = now.version == 0 || self.engine.own_keeping().is_none();
+        let begin = keeping
+            .due_day(facts)
+            .filter(|_| keeping.making.is_none() && is_adopted);
+        [
+            finish.map(|day| KeepChange::Finish { day }),
+            before.map(|before| KeepChange::Close { before }),
+            begin.filter(is_sound).map(|day| KeepChange::Begin { day }),
+        ]
+    }
+}
+
+impl Leader {
+    fn age(&mut self, keeping: &Keeping) -> Option<KeepChange> {
+        let running = || undoable(keeping).filter(|(_, left)| *left > 0);
+        let days: Vec<u32> = running().map(|(day, _)| day).collect();
+        // No time must count for a day that was thinned since.
+        let (since, _) = match self.aged.take() {
+            Some((since, known)) if days.iter().all(|day| known.contains(day)) => self.aged.insert((since, days)),
+            _ => self.aged.insert((Instant::now(), days)),
+        };
+        let (due, passed) = (running().map(|(_, left)| left).min()?, since.elapsed().as_secs());
+        (passed >= due.min(ROUND)).then(|| {
+            // Whatever comes of the command: one that seems to fail may be carried out, and no time must count twice.
+            *since = Instant::now();
+            let clock = Duration::from_nanos(UnixNanos::now().0).as_secs();
+            KeepChange::Age { passed, clock }
+        })
+    }
+
+    fn give_up(&mut self, keeping: &Keeping) -> Option<KeepChange> {
+        let Some(making) = keeping.making.as_ref().filter(|making| making.differs.is_some()) else {
+            self.differs_since = None;
+            return None;
+        };
+        let pause = self.pause.max(PAUSES.0);
+        if self.differs_since.get_or_insert_with(Instant::now).elapsed() < pause {
+            return None;
+        }
+        tracing::warn!(day = %Date(making.day), why = making.differs, "the replicas would thin a day differently: it stays whole, and is tried again");
+        (self.pause, self.differs_since) = ((2 * pause).min(PAUSES.1), None);
+        let attempt = making.attempt;
+        Some(KeepChange::GiveUp { attempt })
+    }
+}
+
+fn tell(change: &KeepChange) {
+    match change {
+        KeepChange::Close { before } => {
+            tracing::info!(before = %Date(*before), "days are closed: they take no more spans")
+        }
+        KeepChange::Finish { day } => {
+            tracing::info!(day = %Date(*day), "a day is thinned for good: what was not kept is deleted")
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,150 @@
+//! A node's part in closing and thinning days: it answers what is asked about them, makes and deletes editions (`work`), and while it
+//! is the leader has days come a step further (`lead`). A store that is alone does all of it, and agrees with itself (`ledger`).
+
+mod lead;
+mod ledger;
+#[cfg(test)]
+mod tests;
+mod work;
+
+use super::epochs::Epochs;
+use crate::cluster::ClusterNode;
+use crate::engine::store::Engine;
+use async_trait::async_trait;
+use common::cluster::{KeepChange, KeepOrder, KeepReport, Keeper};
+use common::contract::WriteError;
+use common::date::Date;
+use ledger::{Agreed, Ledger};
+use metrics::{describe_gauge, gauge};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Between two looks at what there is to do.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// See the module.
+pub struct NodeKeeper {
+    engine: Arc<Engine>,
+    ledger: Ledger,
+    /// Why the last work on an edition failed
+    failure: Mutex<Option<String>>,
+}
+
+impl NodeKeeper {
+    /// Of a store that is alone. Somebody has to run [`Self::follow`].
+    pub fn alone(engine: Arc<Engine>) -> Arc<Self> {
+        Self::new(engine, None)
+    }
+
+    pub(super) fn in_cluster(engine: Arc<Engine>, cluster: Arc<ClusterNode>, epochs: Epochs) -> Arc<Self> {
+        Self::new(engine, Some((cluster, epochs)))
+    }
+
+    fn new(engine: Arc<Engine>, cluster: Option<(Arc<ClusterNode>, Epochs)>) -> Arc<Self> {
+        Arc::new(Self {
+            ledger: Ledger::new(engine.clone(), cluster),
+            engine,
+            failure: Mutex::default(),
+        })
+    }
+
+    /// Runs for as long as it is awaited.
+    pub async fn follow(self: Arc<Self>) {
+        // Apart: an edition may take long to make.
+        tokio::join!(self.work(), self.lead(), self.publish());
+    }
+
+    /// Has the days before this one take no more spans.
+    ///
+    /// # Errors
+    /// Where one of them has not been over for a day, or it cannot be agreed on now.
+    pub async fn close(&self, before: u32) -> Result<(), WriteError> {
+        self.ledger.change(KeepChange::Close { before }).await
+    }
+
+    /// Earlier days are complete, and are neither thinned nor undone any more.
+    pub fn final_before(&self) -> u32 {
+        let of = |now: Agreed| now.keeping.final_before(now.facts.first_day, now.facts.complete_before);
+        self.ledger.agreed().map_or(0, of)
+    }
+
+    /// Has no later order change the days before this one.
+    ///
+    /// # Errors
+    /// Where they are not final, or it cannot be agreed on now.
+    pub async fn leave_before(&self, before: u32) -> Result<(), WriteError> {
+        self.ledger.change(KeepChange::Leave { before }).await
+    }
+
+    /// Why thinning has failed, here or on another node.
+    fn failure(&self, now: &Agreed) -> Option<String> {
+        let differs = now.keeping.making.as_ref().and_then(|making| {
+            let why = making.differs.as_ref()?;
+            Some(format!("the replicas do not agree on {}: {why}", Date(making.day)))
+        });
+        differs.or_else(|| self.failure.lock().clone())
+    }
+
+    fn trouble(&self, now: &Agreed) -> Option<String> {
+        self.failure(now).or_else(|| {
+            let due = now.keeping.due_day(&now.facts).filter(|_| now.keeping.making.is_none());
+            let day = due.or_else(|| lead::day_to_finish(&now.keeping))?;
+            let why = self.ledger.is_sound(now, day).err()?;
+            Some(format!("{} waits: {why}", Date(day)))
+        })
+    }
+
+    async fn publish(&self) {
+        describe_gauge!(
+            "vt_thinning_days_waiting",
+            "days with spans on this node that are old enough to be thinned, and are not thinned yet"
+        );
+        describe_gauge!(
+            "vt_thinning_failing",
+            "1 while an edition of a day cannot be made or deleted here, or the replicas do not agree on one"
+        );
+        loop {
+            let now = self.ledger.agreed();
+            let is_failing = now.as_ref().is_some_and(|now| self.failure(now).is_some());
+            gauge!("vt_thinning_failing").set(f64::from(u8::from(is_failing)));
+            gauge!("vt_thinning_days_waiting").set(now.map_or(0, |now| self.days_waiting(&now)) as f64);
+            sleep(8 * LOOK).await;
+        }
+    }
+
+    fn days_waiting(&self, now: &Agreed) -> usize {
+        let keeping = &now.keeping;
+        let due = keeping.next_day(now.facts.first_day)..keeping.due_before(now.facts.today.unwrap_or(0));
+        if due.is_empty() {
+            return 0;
+        }
+        let waits = |day: &u32| *day == due.start || *day >= keeping.judged_before;
+        let days = self.engine.editions_by_day().into_keys();
+        days.filter(|day| due.contains(day) && waits(day)).count()
+    }
+}
+
+#[async_trait]
+impl Keeper for NodeKeeper {
+    async fn report(&self) -> Result<KeepReport, WriteError> {
+        let now = self.ledger.agreed().ok_or_else(ledger::no_cluster)?;
+        Ok(KeepReport {
+            bucket: self.engine.bucket_report(),
+            version: now.version,
+            today: now.facts.today,
+            days: self.engine.editions_by_day(),
+            trouble: self.trouble(&now),
+            keeping: now.keeping,
+            ..KeepReport::default()
+        })
+    }
+
+    async fn order(&self, order: KeepOrder) -> Result<(), WriteError> {
+        if let KeepOrder::SetRules(Some(rules)) = &order {
+            rules.check().map_err(WriteError::Invalid)?;
+        }
+        self.ledger.change(KeepChange::Order(order)).await
+    }
+}
