@@ -81,7 +81,7 @@ fn request(day: u32) -> Vec<u8> {
 }
 
 fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + 2 * PATIENCE;
+    let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = found() {
             return found;
@@ -142,7 +142,11 @@ impl<'a> Desk<'a> {
     /// The row of the only day, once it is kept like that with so many spans.
     fn day(&self, kept: &str, spans: u64) -> Value {
         until(&format!("the day is {kept}"), || {
-            let day = self.select.get_json("/select/retention")["days"][0].clone();
+            let (_, overview) = self
+                .select
+                .try_get("/select/retention")
+                .filter(|(status, _)| *status == 200)?;
+            let day = serde_json::from_str::<Value>(&overview).unwrap()["days"][0].clone();
             (day["kept"] == kept && day["spans"] == spans).then_some(day)
         })
     }
@@ -276,6 +280,15 @@ fn a_cluster_keeps_what_a_trial_has_said() {
     let (mut layout, folder) = (Layout::default(), tempfile::tempdir().unwrap());
     layout.storage = 2;
     layout.storage_flags.push(RETENTION.to_owned());
+    let secret = folder.path().join("secret");
+    std::fs::write(&secret, "the secret of this cluster, long enough").unwrap();
+    for flags in [
+        &mut layout.storage_flags,
+        &mut layout.insert_flags,
+        &mut layout.select_flags,
+    ] {
+        flags.push(flag("cluster.secretFile", &secret));
+    }
     let cluster = layout.start();
     cluster.wait_in_sync();
     let day = fill(&cluster.insert[0], &cluster.storage.iter().collect::<Vec<_>>());

@@ -144,6 +144,8 @@ fn no_program_takes_orders_from_who_shows_nothing() {
     );
     let erasing = ["", "/count", "/spans", "/again", "/{number}/withdraw"];
     let mut of_select: BTreeSet<String> = erasing.map(|path| format!("/select/erase{path}")).into();
+    let keeping = ["try", "set", "off", "undo", "redo", "confirm"];
+    of_select.extend(keeping.map(|path| format!("/select/retention/{path}")));
     of_select.insert("/internal/queries/end".to_owned());
     assert_eq!(try_all(&cluster.select[0]), of_select);
     // Without a secret, storage nodes cannot tell a select node from a stranger.
