@@ -4,13 +4,18 @@ use crate::engine;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use common::cluster::{Extent, NodeQuery, SlotSet};
+use common::contract::{QueryContext, SharedMemory};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
+use common::query::Plan;
+use common::rpc::messages;
 use common::schedule::WorkPool;
 use common::span::weight::STANDS_FOR;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use common::value::Attribute;
+use common::wire::Schema;
 use serde_json::Value;
 use std::sync::Arc;
 use tests::contract_suite::{Bench, Mode, Random, Store};
@@ -122,7 +127,8 @@ fn comparable(value: &Value) -> String {
     format!("[{}]", parts.join(","))
 }
 
-const TRACEQL: [&str; 9] = [
+const TRACEQL: [&str; 10] = [
+    "{ } | compare({ name = `get` })",
     "{ } | rate() by (resource.service.name)",
     "{ } | count_over_time()",
     "{ } | sum_over_time(span.items) by (name)",
@@ -222,4 +228,23 @@ async fn a_trace_that_stands_for_many_answers_as_they_would() {
         let path = format!("/select/logsql/query?query={}", query.replace('|', "%7C"));
         assert!(!get(&thinned, &path).await.1, "{query}");
     }
+}
+
+#[test]
+fn a_node_tells_by_the_schema_whether_its_asker_knows_weights() {
+    let query = NodeQuery {
+        plan: Plan::traces_by_id(TenantId::default(), Vec::new()),
+        version: 1,
+        extent: Extent::of(16, SlotSet::all(16)),
+        last_resort: false,
+    };
+    let memory = Arc::new(SharedMemory::new(1 << 20, 1 << 20, 1, "--flag", None));
+    let is_refused = |schema| {
+        let request = messages::query_request(&query, schema, &QueryContext::unlimited()).unwrap();
+        messages::query_of(&request, &memory).unwrap().2.are_weights_forbidden()
+    };
+    assert_eq!(
+        [Schema::V1, Schema::V2, Schema::V3].map(is_refused),
+        [true, true, false]
+    );
 }

@@ -40,6 +40,11 @@ pub trait Pipe: Send {
 pub trait Subqueries: Send + Sync {
     /// Gives the rows of the query to `out` until there are no more or `out` has enough.
     fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError>;
+
+    /// The same for rows that go on through the pipes, which may count them.
+    fn run_with_weights(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
+        self.run(query, out)
+    }
 }
 
 /// Refuses every subquery.

@@ -88,7 +88,7 @@ impl Engine {
 
     /// Runs a query, and gives its rows to `out` until there are no more or `out` has enough. Blocks.
     pub fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Taker::Client)
+        self.execute(query, out, Taker::OfRows)
     }
 
     /// As [`Self::run`]; where the rows are spans as they are stored, they are given to `whole` instead.
@@ -103,7 +103,7 @@ impl Engine {
         let filter = with_values(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
         let filter = self.with_labels(filter)?;
         let mut planned = plan(query, &filter, self.0.request.tenant)?;
-        if planned.counts_rows() || matches!(taker, Taker::Query) {
+        if planned.counts_rows() || matches!(taker, Taker::Pipes) {
             planned.add_weights();
         }
         let mut pipeline = Pipeline::new(planned.pipes, &context)?;
@@ -194,17 +194,22 @@ impl Engine {
 
 impl Subqueries for Engine {
     fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Taker::Query)
+        Engine::run(self, query, out)
+    }
+
+    fn run_with_weights(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
+        self.execute(query, out, Taker::Pipes)
     }
 }
 
 /// Who takes the rows of a query.
 enum Taker<'t, 'o> {
-    Client,
+    /// One who counts nothing
+    OfRows,
     /// One who takes whole spans where the rows are such
     OfSpans(&'t mut OutSpans<'o>),
-    /// Another query, which may count them
-    Query,
+    /// Those of another query, which may count them
+    Pipes,
 }
 
 /// Takes whole spans.

@@ -246,6 +246,14 @@ impl SpanSource for Partial {
 }
 
 #[tokio::test]
+async fn an_estimate_says_so_in_its_first_line() {
+    let mut spans = shop();
+    spans.iter_mut().for_each(|span| span.set_weight(2));
+    let answer = Client::new(spans).call("show_calls", json!({})).await;
+    assert!(answer.text.starts_with("ESTIMATED"), "{answer:?}");
+}
+
+#[tokio::test]
 async fn a_partial_answer_says_so_in_its_first_line() {
     let shop = Client::of(Arc::new(Partial(Stored(shop()))), SelectConfig::default());
     for (tool, arguments) in [

@@ -27,7 +27,7 @@ impl Pipe for Union {
 
     fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
         match self.flow {
-            Flow::More => self.context.subqueries.run(&self.query, out),
+            Flow::More => self.context.subqueries.run_with_weights(&self.query, out),
             Flow::Enough => Ok(()),
         }
     }
