@@ -6,9 +6,12 @@ use crate::engine::rows::RowSet;
 use crate::engine::store::testing::{TODAY, config, environment, trace_id};
 use crate::engine::store::{Engine, Environment, Failpoint, Failpoints};
 use crate::leaf::Leaf;
-use common::cluster::{Extent, KeepOrder, KeepRule, KeepRules, Keeper as _, RuleTenants, ThinStage};
+use common::cluster::{
+    Closing, Extent, KeepOrder, KeepRule, KeepRules, Keeper as _, Keeping, Placement, ReplicaWrite, RequestPart,
+    RuleTenants, SlotSet, TenantChange, TenantPolicy, ThinStage,
+};
 use common::contract::{BatchWrite, SpanSink as _, WriteError};
-use common::ids::{RequestId, SpanId, TenantId, TraceId};
+use common::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
 use common::otlp::encode::protobuf;
 use common::query::traces::{Aggregate, Scalar, Stage, SummariesQuery};
 use common::query::{Column, Comparison, Filter, Order, Plan, Shape, SpanField};
@@ -279,7 +282,7 @@ async fn a_state_that_has_forgotten_a_final_day_neither_hides_nor_deletes_it() {
     settle(&keeper).await.unwrap();
     keeper.order(KeepOrder::Confirm { day: DAY }).await.unwrap();
     settle(&keeper).await.unwrap();
-    let forget = |own: &mut common::cluster::Keeping| {
+    let forget = |own: &mut Keeping| {
         own.days.values_mut().for_each(|day| day.stage = ThinStage::Again);
         Ok(true)
     };
@@ -321,4 +324,70 @@ async fn a_repair_fetches_a_span_that_only_one_edition_lacks() {
     }
     assert_eq!(from.digest(all.clone()).await.unwrap(), to.digest(all).await.unwrap());
     assert!(seen(&target.engine) == expected(&[DAY - 1, DAY]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_undo_does_not_bring_back_what_a_tenant_no_longer_keeps() {
+    let dir = tempfile::tempdir().unwrap();
+    let keeper = filled(dir.path()).await;
+    settle(&keeper).await.unwrap();
+    let (engine, tenant) = (&keeper.engine, OTHER);
+    let policy = TenantPolicy {
+        retention_days: Some(TODAY - DAY),
+        ..TenantPolicy::default()
+    };
+    engine
+        .change_tenant(TenantChange::Set { tenant, policy })
+        .await
+        .unwrap();
+    engine.empty_bin(DAY).await.unwrap();
+    engine.expire().await.unwrap();
+    let first = engine.editions_by_day()[&(DAY - 1)];
+    keeper.order(KeepOrder::Undo { day: DAY - 1 }).await.unwrap();
+
+    let of_first_day = |(_, trace, id, _): &&(TenantId, TraceId, SpanId, u32)| {
+        let (trace, number) = (u128::from_be_bytes(trace.0) as u64, u64::from_be_bytes(id.0));
+        span(trace - 1, number - 1).start.day() == DAY - 1
+    };
+    let left = |thinned: &[u32]| {
+        let mut all = expected(thinned);
+        all.retain(|of| of.0 != OTHER || !of_first_day(&of));
+        all
+    };
+    assert!(seen(engine) == left(&[DAY]));
+    let stored = [&[][..], &[DAY - 1]].map(|thinned| left(thinned).iter().filter(of_first_day).count() as u64);
+    assert_eq!([first.whole.spans, first.thinned.spans], stored);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_epoch_of_a_write_decides_whether_its_day_is_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let keeper = open(dir.path(), Failpoints::default());
+    let (from, before) = (Epoch(2), DAY);
+    let keeping = Keeping {
+        closings: vec![Closing { from, before }],
+        ..Keeping::default()
+    };
+    keeper.engine.follow_keeping(1, &keeping.into());
+    // The first of each is of a closed day. Hints come in any order.
+    for (epoch, traces) in [(2, [0, 4]), (1, [3, 7])] {
+        let otlp = protobuf(&traces.map(|trace| span(trace, 0)));
+        let part = RequestPart {
+            id: RequestId(epoch.into()),
+            slots: SlotSet::all(16),
+            bytes: otlp.len() as u32,
+        };
+        let write = ReplicaWrite {
+            tenant: TenantId(0),
+            epoch: Epoch(epoch),
+            length: part.bytes,
+            parts: vec![part],
+            payload: otlp.into(),
+            compressed: false,
+        };
+        let placement = Placement::default();
+        keeper.engine.write_replica(write, 16, &placement).await.unwrap();
+    }
+    let traces: Vec<TraceId> = seen(&keeper.engine).into_iter().map(|of| of.1).collect();
+    assert_eq!(traces, [3, 4, 7].map(trace_id));
 }
