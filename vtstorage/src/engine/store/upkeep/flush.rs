@@ -121,7 +121,7 @@ impl StoreInner {
         let mut sources = Sources::default();
         head.list.iter().for_each(|batch| sources.add_head(batch));
         let (blocks, lineage) = sources.encode(&self.block_options())?;
-        let first = self.retention_floor.gone_before();
+        let first = self.first_day_on_disk();
         let (kept, expired): (Vec<_>, Vec<_>) = blocks.into_iter().partition(|block| block.day >= first);
         let expired_rows = expired.iter().map(|block| u64::from(block.header.rows)).sum();
         Ok((kept, lineage, expired_rows))

@@ -22,6 +22,7 @@ mod limits;
 mod log_sync;
 mod maintenance;
 mod merge;
+mod moved;
 mod replace;
 mod retention;
 mod retention_record;
