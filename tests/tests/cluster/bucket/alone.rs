@@ -103,7 +103,12 @@ fn a_bucket_that_is_away_or_mistyped_costs_no_recent_day_and_loses_nothing() {
     store.move_days();
     let other = tempfile::tempdir().unwrap();
     let mistyped = options(store.data.path()).flag(format!("--bucket.url=file://{}", other.path().display()));
-    let before = store.days.objects(&store.server);
+    // The records of days are written anew after a start.
+    let runs = |store: &Store| {
+        let objects = store.days.objects(&store.server).into_iter().flat_map(|(_, of)| of);
+        Vec::from_iter(objects.filter(|path| path.extension().unwrap() != "day"))
+    };
+    let before = runs(&store);
     // For numbers of such small days, the indexes on the disk are enough.
     let all = "/select/logsql/query?query=%22span_attr:password%22:*";
     let start = store.days.since(2).0;
@@ -135,7 +140,7 @@ fn a_bucket_that_is_away_or_mistyped_costs_no_recent_day_and_loses_nothing() {
     wait(|| ensure(store.server.metric("vt_bucket_failing") == Some(1.0), "not failing"));
     drop(away);
     store.check();
-    assert_eq!(store.days.objects(&store.server), before);
+    assert_eq!(runs(&store), before);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const ATTEMPTS: usize = 3;
 
 /// One plan.
-struct Asked {
+struct AskedPlan {
     plan: Plan,
     /// `None` in a store that is alone
     extent: Option<Extent>,
@@ -25,7 +25,7 @@ struct Asked {
 }
 
 /// What of the days in the bucket a plan sees.
-enum Sight {
+enum BucketSight {
     /// All, whatever its range: the indexes on the disk say whether the bucket has to be asked
     ByIndex,
     /// All if its range begins on one, or on the day after: traces are judged whole
@@ -34,7 +34,7 @@ enum Sight {
     Nothing,
 }
 
-impl Sight {
+impl BucketSight {
     fn of(shape: &Shape) -> Self {
         match shape {
             Shape::TracesById(_) | Shape::Search { .. } | Shape::Catalogue(_) => Self::ByIndex,
@@ -71,11 +71,11 @@ impl NodeBucket {
             return Err(QueryError::Unavailable(why.to_owned()));
         }
         let extent = Some(extent);
-        let answers = self.answer(&Asked { plan, extent, context }).await?;
+        let answers = self.answer(&AskedPlan { plan, extent, context }).await?;
         Ok(answers.map_err(not_of_node).boxed())
     }
 
-    async fn answer(&self, asked: &Asked) -> Result<NodeAnswers, QueryError> {
+    async fn answer(&self, asked: &AskedPlan) -> Result<NodeAnswers, QueryError> {
         for _ in 0..ATTEMPTS {
             let (days, first_local_day) = self.border(asked)?;
             let outcome = self.answer_by(asked, &days, first_local_day).await;
@@ -89,7 +89,7 @@ impl NodeBucket {
     }
 
     /// The days in the bucket, and the first one that is read from the disk.
-    fn border(&self, asked: &Asked) -> Result<(Arc<BucketDays>, u32), QueryError> {
+    fn border(&self, asked: &AskedPlan) -> Result<(Arc<BucketDays>, u32), QueryError> {
         let (Some(state), Some(extent)) = (self.ledger.state(), &asked.extent) else {
             let days = self.engine.bucket_days();
             let first_local_day = days.read_before;
@@ -116,7 +116,7 @@ impl NodeBucket {
         Ok((days, first_local_day))
     }
 
-    async fn answer_by(&self, asked: &Asked, days: &BucketDays, first_local: u32) -> Result<NodeAnswers, QueryError> {
+    async fn answer_by(&self, asked: &AskedPlan, days: &BucketDays, first_local: u32) -> Result<NodeAnswers, QueryError> {
         let runs = self.runs_for(asked, days, first_local);
         if runs.is_empty() {
             return self.of_disk(asked, first_local).await;
@@ -147,21 +147,21 @@ impl NodeBucket {
         match shape {
             // Rows of the disk are handed on before the bucket is asked, and cannot be taken back.
             Shape::Rows(_) => is_usable && self.look_at(days).await.is_ok(),
-            shape => is_usable || matches!(Sight::of(shape), Sight::ByIndex),
+            shape => is_usable || matches!(BucketSight::of(shape), BucketSight::ByIndex),
         }
     }
 
-    fn runs_for(&self, asked: &Asked, days: &BucketDays, first_local: u32) -> Vec<Run> {
+    fn runs_for(&self, asked: &AskedPlan, days: &BucketDays, first_local: u32) -> Vec<Run> {
         let (plan, is_for_erasure) = (&asked.plan, asked.context.is_for_erasure());
         let is_seen = |day: u32| match is_for_erasure {
             true => self.engine.stores_day_of(plan.tenant, day),
             false => day >= self.engine.first_day_of(plan.tenant),
         };
-        let is_wanted = |day: u32| match Sight::of(&plan.shape) {
-            Sight::ByIndex => true,
-            Sight::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local,
-            Sight::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
-            Sight::Nothing => false,
+        let is_wanted = |day: u32| match BucketSight::of(&plan.shape) {
+            BucketSight::ByIndex => true,
+            BucketSight::WholeTraces => is_for_erasure || plan.range.start.day() <= first_local,
+            BucketSight::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
+            BucketSight::Nothing => false,
         };
         let slots = asked.extent.as_ref().map(|extent| extent.slots_at(bucket::EPOCH));
         let is_read = |day| day < first_local && is_wanted(day) && is_seen(day);
@@ -169,7 +169,7 @@ impl NodeBucket {
     }
 
     /// Without the copies of days that are read from the bucket, here or on another node.
-    async fn of_disk(&self, asked: &Asked, first_local: u32) -> Result<NodeAnswers, QueryError> {
+    async fn of_disk(&self, asked: &AskedPlan, first_local: u32) -> Result<NodeAnswers, QueryError> {
         let (mut plan, context) = (asked.plan.clone(), asked.context.part());
         if !matches!(plan.shape, Shape::Usage(_) | Shape::TracesById(_)) {
             plan.range = TimeRange::new(plan.range.start.max(day_range(first_local).0), plan.range.end);
@@ -181,7 +181,7 @@ impl NodeBucket {
     }
 
     /// Returns with the first part: most answers have no other, and until then one without the bucket can take their place.
-    async fn of_both(&self, asked: &Asked, runs: Vec<Run>, first_local_day: u32) -> Result<NodeAnswers, QueryError> {
+    async fn of_both(&self, asked: &AskedPlan, runs: Vec<Run>, first_local_day: u32) -> Result<NodeAnswers, QueryError> {
         let why = "some of the days are in the bucket, and a storage node has no --bucket.url";
         let bucket = self
             .bucket
@@ -239,7 +239,7 @@ impl SpanSource for NodeBucket {
             return self.engine.query(plan, context).await;
         }
         let extent = None;
-        let parts = self.answer(&Asked { plan, extent, context }).await?;
+        let parts = self.answer(&AskedPlan { plan, extent, context }).await?;
         let answer = |part| match part {
             NodePart::Part(answer) => Ok(answer),
             NodePart::Encoded(_) | NodePart::End { .. } => Err(QueryError::unexpected()),
