@@ -16,11 +16,14 @@ struct Moved {
     engine: Arc<Engine>,
     bucket: Bucket,
     runs: Mutex<Vec<Run>>,
+    /// A day takes no spans while it is written to the bucket
+    open: tokio::sync::RwLock<()>,
 }
 
 impl Moved {
     /// Each day becomes two runs. Of several days the newest stays, so that traces lie on both sides.
     async fn settle(&self) {
+        let _closed = self.open.write().await;
         self.engine.force_flush().await.expect("a flush");
         let view = self.engine.stored_view();
         let mut days: Vec<u32> = view.partitions().map(|partition| partition.day).collect();
@@ -48,6 +51,7 @@ impl Moved {
 #[async_trait]
 impl SpanSink for Moved {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
+        let _open = self.open.read().await;
         self.runs.lock().clear();
         self.engine.write(batch).await
     }
@@ -78,6 +82,7 @@ async fn store() -> Store {
         engine: engine(&directory.path().join("store"), &[]),
         bucket: bucket.expect("a folder").expect("a URL"),
         runs: Mutex::default(),
+        open: tokio::sync::RwLock::new(()),
     });
     let settled = moved.clone();
     let settle = move || {
