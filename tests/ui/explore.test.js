@@ -13,23 +13,6 @@ let browser;
 before(async () => void (browser = await open()));
 after(() => browser.close());
 
-const PAGES = /** @type {const} */ ([
-  ['', '.traces tbody tr'],
-  ['?q=name:="GET /cart" or name:=PlaceOrder or name:="SELECT stock"', '.traces tbody tr'],
-  [`?q=name:="${'a-long-name/'.repeat(9)}"`, '.notice .button'],
-  ['?tab=differs&select=failed', '.differs tbody tr'],
-  ['?tab=errors', '.errors tbody tr'],
-  ['?tab=time', '.spent tbody tr'],
-  ['?tab=groups', '.groups tbody tr'],
-  ['services', '.measured tbody tr'],
-  ['services?service=checkout', '.measured tbody tr'],
-  ['map', '.map .node'],
-  ['map?service=checkout&view=table', '.calls tbody tr'],
-  [`map?service=${'a-long-name/'.repeat(9)}`, '.notice'],
-  ['live', '.live-head'],
-  ['status', '.nodes tbody tr'],
-]);
-
 /** Waits until the address has this query: it is known here a little later than in the page. @param {Page} page @param {string | RegExp} wanted */
 const isAsked = (page, wanted) =>
   page.waitForURL((url) => {
@@ -45,15 +28,6 @@ test('the server leads to the page, which loads nothing from elsewhere', async (
     loaded.filter((address) => !address.startsWith(`${server}/`)),
     [],
   );
-});
-
-test('every page is accessible in both themes, and fits a small window and a phone', async () => {
-  for (const [path, shown] of PAGES) {
-    const page = await browser.page(path);
-    await page.locator(shown).first().waitFor();
-    await browser.look(page, path.replace(/^\?/, 'explore-').replace(/\W+/g, '-') || 'explore');
-    await page.close();
-  }
 });
 
 test('texts that look like HTML stay texts', async () => {

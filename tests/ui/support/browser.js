@@ -72,8 +72,8 @@ export async function open() {
     picture,
 
     /**
-     * Looks at a page in both themes, in a small window and on a phone. Fails with what axe finds, and where something stands out at
-     * the side.
+     * Looks at a page in both themes, in a small window and on a phone. Fails with what axe finds, where a control has no name, and
+     * where something stands out at the side.
      * @param {Page} page @param {string} name Of the pictures
      */
     async look(page, name) {
@@ -83,6 +83,7 @@ export async function open() {
       await accessible(page, COLOURS);
       await picture(page, `${name}-dark`);
       await page.emulateMedia({ colorScheme: 'light' });
+      assert.deepEqual(await nameless(page), [], page.url());
       for (const width of [1000, 390]) {
         await page.setViewportSize({ width, height: 900 });
         await rested(page);
@@ -173,6 +174,20 @@ export async function copies(page, wanted, copy) {
     text = await page.evaluate(() => navigator.clipboard.readText());
   }
   assert.match(text, wanted);
+}
+
+const CONTROLS =
+  /^(button|link|textbox|searchbox|combobox|listbox|option|checkbox|radio|switch|slider|spinbutton|tab|menuitem\w*|tree|treeitem|treegrid|grid|dialog|image|DisclosureTriangle)$/;
+
+/** The HTML of controls whose name, as screen readers get it, has no letter or digit. @param {Page} page */
+export async function nameless(page) {
+  const session = await page.context().newCDPSession(page);
+  const { nodes } = await session.send('Accessibility.getFullAXTree');
+  const controls = nodes.filter((node) => !node.ignored && CONTROLS.test(String(node.role?.value)));
+  assert.ok(controls.length > 0, `no controls at ${page.url()}`);
+  const found = controls.filter((node) => !/[\p{L}\p{N}]/u.test(String(node.name?.value ?? '')));
+  const html = found.map((node) => session.send('DOM.getOuterHTML', { backendNodeId: node.backendDOMNodeId ?? 0 }));
+  return (await Promise.all(html)).map(({ outerHTML }) => outerHTML.slice(0, 200));
 }
 
 const AXE = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');

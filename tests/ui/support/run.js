@@ -20,10 +20,11 @@ const here = fileURLToPath(new URL('..', import.meta.url));
 const asked = process.argv.slice(2);
 const files = asked.length ? asked : await all();
 
-/** The largest first: what takes long should not be begun last. */
+/** What takes long should not be begun last: first the one that looks at every page, then the largest. */
 async function all() {
   const names = (await readdir(here)).filter((name) => name.endsWith('.test.js')).map((name) => join(here, name));
   const sizes = new Map(await Promise.all(names.map(async (name) => /** @type {const} */ ([name, (await stat(name)).size]))));
+  sizes.set(join(here, 'accessibility.test.js'), Infinity);
   return names.sort((a, b) => (sizes.get(b) ?? 0) - (sizes.get(a) ?? 0));
 }
 
