@@ -80,6 +80,7 @@ pub struct Load {
     tag: u16,
     days_ago: Vec<u64>,
     now: u64,
+    is_light: bool,
     ledger: Mutex<BTreeMap<u64, Entry>>,
     progress: Condvar,
     end_expected: AtomicBool,
@@ -95,11 +96,21 @@ impl Load {
             tag,
             days_ago: days_ago.to_vec(),
             now: now(),
+            is_light: false,
             ledger: Mutex::default(),
             progress: Condvar::new(),
             end_expected: AtomicBool::new(false),
             placement_changes: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
+        }
+    }
+
+    /// With a fifth of the spans in a request, but in `make test-long`. For tests of what becomes of requests, and not of bytes: servers
+    /// that are built without optimisation spend most of such a test on its spans.
+    pub fn light(self) -> Self {
+        Self {
+            is_light: crate::effort(true, false),
+            ..self
         }
     }
 
@@ -349,6 +360,7 @@ impl Load {
             1..=8 => 50 + random.below(200),
             _ => 1 + random.below(25),
         } as usize;
+        let size = if self.is_light { size.div_ceil(5) } else { size };
         let (mut spans, mut ids) = (Vec::with_capacity(size), Vec::with_capacity(size));
         let mut traces = 0;
         while spans.len() < size {

@@ -9,8 +9,6 @@ use tests::load::{self, Load, Random};
 use tests::process::{Options, Server};
 use vtstorage::engine::store::Failpoint;
 
-/// Each step is where the process ends when it is there for the first time, and for the second.
-const HITS: [u32; 2] = [1, 2];
 /// Some steps take longer to come to: those who wait for them must not keep the others waiting.
 const AT_A_TIME: usize = 6;
 const REQUESTS: u16 = 80;
@@ -20,9 +18,10 @@ const SIGABRT: i32 = 6;
 fn acknowledged_spans_are_there_exactly_once_after_a_stop_at_each_step() {
     let seed = load::now();
     println!("seed {seed}");
+    // The process ends when it is at a step for the first time; in the long run, also for the second.
     let cases = Failpoint::ALL
         .iter()
-        .flat_map(|point| HITS.map(|hits| (point.name(), hits)))
+        .flat_map(|point| (1..=tests::effort(1, 2)).map(move |hits| (point.name(), hits)))
         // What several merges leave may be deleted in one go, so that there is no second time.
         .filter(|case| *case != ("merge.delete", 2));
     let cases = Mutex::new(cases.collect::<Vec<_>>());

@@ -13,6 +13,7 @@ use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tests::contract_suite::{self, Mode, Store};
+use tests::effort;
 use vtinsert::cluster::{ReplicatedSink, ReplicationConfig};
 use vtselect::query::cluster::ClusterSource;
 use vtstorage::Engine;
@@ -121,7 +122,8 @@ async fn cluster(silent: Option<u64>) -> Store {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_keeps_the_contract() {
-    contract_suite::run(|| cluster(None)).await;
+    // The test below has heads and blocks at a time.
+    contract_suite::run_in(effort(&[Mode::Head], &Mode::ALL), || cluster(None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -132,5 +134,5 @@ async fn a_cluster_keeps_the_contract_while_a_node_answers_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_agrees_with_the_memory_store() {
-    contract_suite::differential(|| cluster(None), 3_000, 2).await;
+    contract_suite::differential(|| cluster(None), 3_001, effort(1, 4)).await;
 }

@@ -2,7 +2,8 @@
 //! the in-memory reference implementation.
 
 use crate::engine;
-use tests::contract_suite::{self, Store};
+use tests::contract_suite::{self, Mode, Store};
+use tests::effort;
 
 /// A store in a new directory. Settling flushes its heads, and merges its blocks where `merges` says so.
 async fn store(merges: bool) -> Store {
@@ -28,15 +29,16 @@ async fn engine_keeps_the_contract() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_keeps_the_contract_when_it_merges() {
-    contract_suite::run(|| store(true)).await;
+    // Only where there are several blocks do merges make a difference.
+    contract_suite::run_in(&[Mode::BlockPerWrite, Mode::Mixed], || store(true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_agrees_with_the_memory_store() {
-    contract_suite::differential(|| store(false), 1_000, 4).await;
+    contract_suite::differential(|| store(false), 1_000, effort(2, 8)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_agrees_with_the_memory_store_when_it_merges() {
-    contract_suite::differential(|| store(true), 2_000, 4).await;
+    contract_suite::differential(|| store(true), 2_001, effort(1, 8)).await;
 }

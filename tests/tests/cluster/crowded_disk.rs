@@ -32,7 +32,7 @@ fn no_day_is_deleted_on_all_nodes_for_a_file_on_one() {
     let end = Instant::now() + RETENTION * 2;
     while Instant::now() < end {
         assert!(load.check_count(&cluster.select[0]), "a complete answer");
-        std::thread::sleep(Duration::from_millis(500));
+        std::thread::sleep(Duration::from_secs(2));
     }
     load.check(&cluster.select[0]);
 }

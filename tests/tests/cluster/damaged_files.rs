@@ -15,7 +15,7 @@ fn damaged_blocks_are_found_and_repaired() {
     let mut layout = layout();
     layout.storage_flags.push("--storage.scrubBytesPerSecond=100MiB".into());
     let mut cluster = layout.start();
-    let load = under_load::load(43);
+    let load = under_load::heavy_load(43);
     under_load::store(&cluster, &load, 600);
     under_load::run(&mut cluster, &load, |cluster| {
         let (status, answer) = cluster.storage[1].post("/internal/force_flush", "text/plain", b"");

@@ -11,8 +11,9 @@ fn the_others_take_all_and_the_node_leaves() {
     let _turn = under_load::turn();
     let layout = Layout { storage: 4, ..layout() };
     let mut cluster = layout.start();
-    let load = under_load::load(40);
-    under_load::store(&cluster, &load, 400);
+    // Few spans would be uneven by chance.
+    let load = under_load::heavy_load(40);
+    under_load::store(&cluster, &load, 200);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
         let addr = cluster.storage[3].http_addr().to_string();

@@ -8,9 +8,9 @@ use tests::cluster::{Cluster, Layout};
 /// So slow that kills come in between.
 pub fn slow() -> Layout {
     let mut layout = layout();
-    layout
-        .storage_flags
-        .push("--cluster.transferBytesPerSecond=20KiB".to_owned());
+    // A light load has fewer spans to move.
+    let rate = format!("--cluster.transferBytesPerSecond={}KiB", tests::effort(8, 20));
+    layout.storage_flags.push(rate);
     layout.storage_flags.push("--cluster.transferSlots=32".to_owned());
     layout
 }

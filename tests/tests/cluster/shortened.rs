@@ -16,7 +16,7 @@ fn cluster() -> (Cluster, Load) {
         ..Layout::default()
     };
     let cluster = layout.replication_factor(3).start();
-    let load = Load::new(load::now(), 71, &[0, 3, 12, 20]);
+    let load = Load::new(load::now(), 71, &[0, 3, 12, 20]).light();
     load.run(0, &cluster.insert[0].url(""), 200);
     load.check(&cluster.select[0]);
     (cluster, load)

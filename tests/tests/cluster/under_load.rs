@@ -8,11 +8,16 @@ use tests::load::{self, Load, rest};
 use tests::process::Client;
 
 const LANES: u8 = 3;
-/// At least so long after an export and after a count.
-const PAUSE: Duration = Duration::from_millis(20);
+/// At least so long after an export.
+const PAUSE: Duration = Duration::from_millis(40);
 
-/// A load of today's spans.
+/// A light load of today's spans.
 pub fn load(tag: u16) -> Load {
+    heavy_load(tag).light()
+}
+
+/// Where a test needs many spans.
+pub fn heavy_load(tag: u16) -> Load {
     let seed = std::env::var("VT_CLUSTER_SEED").map_or_else(|_| load::now(), |text| text.parse().expect("a number"));
     println!("VT_CLUSTER_SEED={seed}");
     Load::new(seed, tag, &[0])
@@ -39,7 +44,7 @@ pub fn run(cluster: &mut Cluster, load: &Load, act: impl FnOnce(&mut Cluster)) {
                 let begun = Instant::now();
                 let answered = selects.iter().any(|select| load.check_count(select));
                 assert!(answered, "no select node answers");
-                rest(begun.elapsed(), PAUSE);
+                rest(begun.elapsed(), PAUSE * 3);
             }
         });
         let _stop = load.stop_on_drop();

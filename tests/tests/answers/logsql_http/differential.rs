@@ -23,7 +23,7 @@ type Shown = BTreeMap<String, String>;
 
 /// How many rounds to run, where it is not [`ROUNDS`].
 const ROUNDS_VARIABLE: &str = "DIFFERENTIAL_ROUNDS";
-const ROUNDS: u64 = 4;
+const ROUNDS: u64 = 2;
 
 #[test]
 fn heads_answer_as_the_language_says() {
