@@ -1,9 +1,9 @@
 //! The limits of one query: deadline, cancellation, memory; and whether its answer may be, or is, short.
 
 use super::memory::Memory;
-use super::{QueryError, SharedMemory, Usage};
+use super::{CostMeter, QueryError, SharedMemory, Usage};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -21,9 +21,11 @@ struct Limits {
     first_version: AtomicU64,
     partial: AtomicBool,
     estimated: AtomicBool,
-    weight: GreatestWeight,
+    thinned: ThinnedMark,
+    counts_rows: AtomicBool,
     weights_forbidden: AtomicBool,
     usage: Usage,
+    cost: CostMeter,
     /// What this is a part of: it holds the memory, and ends its parts
     whole: Option<QueryContext>,
 }
@@ -41,9 +43,11 @@ impl Limits {
             first_version: AtomicU64::new(0),
             partial: AtomicBool::new(false),
             estimated: AtomicBool::new(false),
-            weight: GreatestWeight::default(),
+            thinned: ThinnedMark::default(),
+            counts_rows: AtomicBool::new(false),
             weights_forbidden: AtomicBool::new(false),
             usage: Usage::default(),
+            cost: CostMeter::default(),
             whole: None,
         }
     }
@@ -59,27 +63,22 @@ impl Limits {
     }
 }
 
-/// The greatest [weight](crate::span::weight) of the spans that a query has counted. Cheap to clone, and it keeps none of the query's
-/// memory.
+/// Says that a query has counted spans of a thinned day, so that its numbers are estimates. Cheap to clone, and it keeps none of the
+/// query's memory.
 #[derive(Clone, Debug, Default)]
-pub struct GreatestWeight(Arc<AtomicU32>);
+pub struct ThinnedMark(Arc<AtomicBool>);
 
-impl GreatestWeight {
-    /// A span of this weight was counted. To be called before the numbers are handed over.
-    pub fn note(&self, weight: u32) {
-        if weight > 1 {
-            self.0.fetch_max(weight, Ordering::AcqRel);
+impl ThinnedMark {
+    /// To be called before the numbers are handed over.
+    pub fn set_if(&self, is_thinned: bool) {
+        // Threads call it for each span: they only write once.
+        if is_thinned && !self.is_set() {
+            self.0.store(true, Ordering::Release);
         }
     }
 
-    /// At least 1.
-    pub fn get(&self) -> u32 {
-        self.0.load(Ordering::Acquire).max(1)
-    }
-
-    /// Whether a span stood for others, so that the numbers are estimates.
-    pub fn is_of_sample(&self) -> bool {
-        self.get() > 1
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Acquire)
     }
 }
 
@@ -212,6 +211,11 @@ impl QueryContext {
         &self.whole().usage
     }
 
+    /// What the whole query has asked of a bucket so far.
+    pub fn cost(&self) -> &CostMeter {
+        &self.whole().cost
+    }
+
     /// Whether the answer may leave out what cannot be reached; otherwise that is [`QueryError::Unavailable`]. Not
     /// allowed at first.
     pub fn allow_partial(&self, allowed: bool) {
@@ -254,8 +258,17 @@ impl QueryContext {
     }
 
     /// Of the whole query.
-    pub fn weight(&self) -> &GreatestWeight {
-        &self.whole().weight
+    pub fn thinned(&self) -> &ThinnedMark {
+        &self.whole().thinned
+    }
+
+    /// Who asks is going to count the rows or groups that it gets, which a store cannot tell by the plan.
+    pub fn set_counts_rows(&self) {
+        self.whole().counts_rows.store(true, Ordering::Relaxed);
+    }
+
+    pub fn counts_rows(&self) -> bool {
+        self.whole().counts_rows.load(Ordering::Relaxed)
     }
 
     /// Who asks is of a release that would count a span as one, whatever it stands for.

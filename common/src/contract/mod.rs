@@ -3,6 +3,7 @@
 //! reference implementation that tests compare with.
 
 mod context;
+mod cost;
 mod error;
 mod memory;
 mod memory_queue;
@@ -10,7 +11,8 @@ mod sink;
 mod source;
 mod usage;
 
-pub use context::{CancelOnDrop, GreatestWeight, QueryContext};
+pub use context::{CancelOnDrop, QueryContext, ThinnedMark};
+pub use cost::{BucketCost, CostMeter};
 pub use error::{QueryError, WriteError};
 pub use memory::SharedMemory;
 pub use sink::{BatchWrite, SpanSink};

@@ -61,7 +61,7 @@ pub fn answer(plan: &Plan, spans: &[Span], context: &QueryContext) -> Result<Ans
             let mut groups = query.empty_groups();
             for trace in by_trace(spans).into_values() {
                 context.check()?;
-                grouping.add_trace(&trace, plan.range, &mut groups, context.weight());
+                grouping.add_trace(&trace, plan.range, &mut groups, context.thinned());
             }
             let stats = stats_of(spans);
             Answer::Groups { groups, stats }
@@ -104,7 +104,7 @@ fn matching<'s>(plan: &Plan, spans: &'s [Span]) -> Result<Vec<&'s Span>, QueryEr
 fn counted<'s>(plan: &Plan, spans: &'s [Span], context: &QueryContext) -> Result<Vec<&'s Span>, QueryError> {
     let mut counted = Vec::new();
     for span in matching(plan, spans)? {
-        context.weight().note(span.weight());
+        context.thinned().set_if(span.weight() > 1);
         counted.extend(std::iter::repeat_n(span, span.weight() as usize));
     }
     Ok(counted)

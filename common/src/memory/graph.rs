@@ -29,7 +29,7 @@ pub(super) fn add_calls(
     separate_sides(&mut nodes, &ids);
     Pairing::default().each_call(&nodes, |call| {
         if let Some(span) = trace.spans.get(call.place() as usize).filter(|span| counts(span)) {
-            context.weight().note(span.weight());
+            context.thinned().set_if(span.weight() > 1);
             (0..span.weight()).for_each(|_| add(query, &call, trace, &nodes, &names, groups));
         }
     });

@@ -5,6 +5,7 @@ use super::groups::{Groups, KeyValue};
 use super::scalar::Bucket;
 use super::states::{Count, State, StateList};
 use super::{AttrLevel, Column, EventField, Filter, GroupKey, LinkField, SpanField};
+use crate::span::weight::STANDS_FOR;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -216,6 +217,11 @@ fn counted<'g>(
 
 fn name_of(column: &Column) -> Option<Arc<str>> {
     match column {
+        // On a thinned day it would be the first thing that sets errors apart, and says only that a rule has kept them.
+        Column::Attr {
+            level: AttrLevel::Span,
+            key,
+        } if &**key == STANDS_FOR => None,
         Column::Attr { level, key } => Some(format!("{}{key}", prefix(*level)).into()),
         Column::Event {
             field: EventField::Attr(key),

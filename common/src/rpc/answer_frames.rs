@@ -3,7 +3,7 @@
 use super::MAX_PIECE;
 use super::proto::{AnswerEnd, AnswerFrame};
 use crate::cluster::NodePart;
-use crate::contract::{QueryContext, QueryError};
+use crate::contract::{BucketCost, QueryContext, QueryError};
 use crate::otlp::SharedResources;
 use crate::query::Answer;
 use crate::wire::{Schema, decode_answer_sharing, encode_answer};
@@ -36,7 +36,7 @@ pub fn frames(part: NodePart, schema: Schema) -> Result<Vec<AnswerFrame>, QueryE
         NodePart::End { in_sync } => Ok(vec![AnswerFrame {
             end: Some(AnswerEnd {
                 in_sync,
-                greatest_weight: 0,
+                ..AnswerEnd::default()
             }),
             ..AnswerFrame::default()
         }]),
@@ -110,7 +110,9 @@ impl Assembly {
     /// [`QueryError::OverBudget`], or [`QueryError::Unavailable`] where the frames make no answer.
     pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<Received>, QueryError> {
         if let Some(end) = frame.end {
-            self.context.weight().note(end.greatest_weight);
+            self.context.thinned().set_if(end.thinned);
+            let (requests, price) = (end.bucket_requests, end.bucket_price);
+            self.context.cost().add(BucketCost { requests, price });
             return match self.part {
                 None => Ok(Some(Received::End { in_sync: end.in_sync })),
                 Some(_) => Err(broken("it ends within a part")),

@@ -32,6 +32,7 @@ pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) 
         memory_limit: context.memory_limit() as u64,
         last_resort: query.last_resort,
         for_erasure: context.is_for_erasure(),
+        counts_rows: context.counts_rows(),
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
     })
@@ -61,6 +62,9 @@ pub fn query_of(
     context.allow_partial(request.partial_allowed);
     if request.for_erasure {
         context.set_for_erasure();
+    }
+    if request.counts_rows {
+        context.set_counts_rows();
     }
     if schema < Schema::V3 {
         context.forbid_weights();

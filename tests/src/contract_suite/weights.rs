@@ -29,7 +29,7 @@ pub async fn spans_count_by_them_and_the_query_learns_it(bench: &Bench) {
         columns: Vec::new(),
         condition: None,
     };
-    for (from, expected) in [(noon(), (27, 20)), (noon() + SECOND, (2, 1))] {
+    for (from, expected) in [(noon(), (27, true)), (noon() + SECOND, (2, false))] {
         let plan = Plan {
             tenant: TENANT,
             range: TimeRange::new(UnixNanos(from), TimeRange::ALL.end),
@@ -46,7 +46,7 @@ pub async fn spans_count_by_them_and_the_query_learns_it(bench: &Bench) {
         let [State::Count(count)] = groups.states_of(0)[..] else {
             panic!("no count")
         };
-        assert_eq!((count.get(), context.weight().get()), expected);
+        assert_eq!((count.get(), context.thinned().is_set()), expected);
     }
 }
 

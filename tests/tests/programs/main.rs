@@ -31,6 +31,7 @@ mod silences;
 mod tenants;
 mod tls;
 mod too_many_open_files;
+mod weights;
 
 use serde_json::Value;
 use std::fmt::Write as _;

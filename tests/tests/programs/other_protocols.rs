@@ -58,8 +58,20 @@ pub(crate) fn now_micros() -> u64 {
 
 /// A batch of Jaeger in Thrift's binary form: a process without tags, and one span.
 fn thrift_batch(trace: i64, name: &str) -> Vec<u8> {
-    let number = |id: u8, number: i64| [&[10, 0, id][..], &number.to_be_bytes()].concat();
-    let text = |id: u8, text: &str| [&[11, 0, id, 0, 0, 0, text.len() as u8][..], text.as_bytes()].concat();
+    thrift_batch_with(trace, name, Vec::new())
+}
+
+/// A field in Thrift's binary form.
+pub(crate) fn number(id: u8, number: i64) -> Vec<u8> {
+    [&[10, 0, id][..], &number.to_be_bytes()].concat()
+}
+
+pub(crate) fn text(id: u8, text: &str) -> Vec<u8> {
+    [&[11, 0, id, 0, 0, 0, text.len() as u8][..], text.as_bytes()].concat()
+}
+
+/// [`thrift_batch`] with more fields of the span.
+pub(crate) fn thrift_batch_with(trace: i64, name: &str, more: Vec<u8>) -> Vec<u8> {
     let process = [&[12, 0, 1][..], &text(1, "shop"), &[0]].concat();
     let span = [
         number(1, trace),
@@ -68,6 +80,7 @@ fn thrift_batch(trace: i64, name: &str) -> Vec<u8> {
         text(5, name),
         number(8, i64::try_from(now_micros()).unwrap()),
         number(9, 10),
+        more,
         vec![0],
     ]
     .concat();

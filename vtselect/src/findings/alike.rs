@@ -22,8 +22,9 @@ pub(super) fn spread(
     most: usize,
 ) -> Result<Vec<Found>, QueryError> {
     let groups = reader.aggregate(range, filter.clone(), Vec::new(), vec![count(None)])?;
+    let stored = number(&groups, 0, 0) / reader.mean_weight(range, filter.clone())?;
     // A sample has between all and half of what it is asked for, in spans. Traces are fewer.
-    let (sampled, _) = sample(number(&groups, 0, 0), 2 * most);
+    let (sampled, _) = sample(stored, 2 * most);
     let mut found = reader.search(range, filter.clone().and(sampled.clone()), Order::Newest, 2 * most)?;
     if sampled != Filter::All && found.len() < most / 4 {
         // Ids are not random, or few traces have all the spans.

@@ -134,6 +134,15 @@ impl Change {
         (tells_usual(earlier) && change.added() > 0.0).then_some(change)
     }
 
+    /// The same where hits stand for so many spans each, and the others for so many. The usual steps do not always show how much that
+    /// makes them scatter: a sample of them may have no hit at all.
+    pub(super) fn of_sample(mut self, [hits, others]: [f64; 2]) -> Self {
+        // The fewer of both decide how sure their odds are.
+        let part = self.during.part();
+        self.scatter = self.scatter.max(hits + (others - hits) * part);
+        self
+    }
+
     pub(super) fn is_usual(&self, step: usize) -> bool {
         !self.steps.contains(&step) && !self.left_out.contains(&step)
     }

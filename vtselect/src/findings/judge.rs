@@ -44,6 +44,8 @@ pub(super) struct Judge {
     pub(super) shown_from: UnixNanos,
     /// Only a change that began then is looked for
     pub(super) since: Option<UnixNanos>,
+    /// [Mean weights](super::Reader::mean_weight) of failed spans, and of the others
+    pub(super) weights: [f64; 2],
 }
 
 /// A finding under way.
@@ -91,10 +93,17 @@ impl Judge {
 
     fn changes(self, course: &Course, symptom: Symptom, border: u32) -> Vec<Change> {
         let series = series(course, symptom, border);
-        match self.since {
+        let found = match self.since {
             Some(since) => Vec::from_iter(Change::at(&series, course.steps.place(since)..series.len())),
             None => changes(&series).collect(),
-        }
+        };
+        let weights = match symptom {
+            Symptom::Failing => self.weights,
+            Symptom::Slower | Symptom::Waiting => [self.weights[1]; 2],
+            // Its parents are counted trace by trace, each once.
+            Symptom::Repeated => [1.0; 2],
+        };
+        found.into_iter().map(|change| change.of_sample(weights)).collect()
     }
 
     fn suspect(self, course: &Course, symptom: Symptom, border: u32, change: Change) -> Option<Suspect> {

@@ -1,7 +1,7 @@
 //! How findings ask storage: about the spans of one tenant that a filter holds for.
 
 use crate::query::ending_with_zeros;
-use common::contract::{GreatestWeight, QueryError};
+use common::contract::{QueryError, ThinnedMark};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::states::StateList;
 use common::query::traces::SummariesQuery;
@@ -20,8 +20,8 @@ use super::Operation;
 pub struct Reader<'a> {
     /// Gives the whole answer to a plan
     pub ask: &'a dyn Fn(Plan) -> Result<Answer, QueryError>,
-    /// Of the spans that answers have counted so far
-    pub weight: &'a GreatestWeight,
+    /// Of the answers so far
+    pub thinned: &'a ThinnedMark,
     pub tenant: TenantId,
     pub filter: Filter,
 }
@@ -79,8 +79,11 @@ impl Reader<'_> {
 
     /// How many times more the count of such spans scatters than it would if all were kept: the mean weight of those that it is the
     /// count of. Evidence goes by the count divided by it, since a span that stands for twenty is one witness. To be called after counting.
-    pub(super) fn mean_weight(&self, range: TimeRange, filter: Filter) -> Result<f64, QueryError> {
-        if !self.weight.is_of_sample() {
+    ///
+    /// # Errors
+    /// Those of storage.
+    pub fn mean_weight(&self, range: TimeRange, filter: Filter) -> Result<f64, QueryError> {
+        if !self.thinned.is_set() {
             return Ok(1.0);
         }
         let groups = self.aggregate(range, filter, vec![key(weight::column())], vec![count(None)])?;

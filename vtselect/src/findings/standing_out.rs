@@ -6,7 +6,7 @@ use super::change::tells_usual;
 use super::course::Course;
 use super::judge::{Judge, Suspect, needed_among, rank};
 use super::parts::parts;
-use super::reader::{Reader, between, function, one_of};
+use super::reader::{Reader, between, failed, function, one_of};
 use super::steps::Steps;
 use super::survey::survey;
 use super::values::telling;
@@ -77,8 +77,9 @@ pub fn standing_out(reader: &Reader<'_>, shown: TimeRange, depth: Depth) -> Resu
         suspects: Vec::new(),
         to_read: BTreeSet::new(),
         more: 0,
+        weights: [1.0; 2],
     };
-    let mut courses = survey(reader, Steps::recent(shown), &Filter::All)?;
+    let mut courses = search.survey(Steps::recent(shown))?;
     search.look_for_sure(&courses, &OF_SPANS, 1)?;
     let lacks_waits = depth == Depth::Full && !search.look_at_waits(&courses)?;
     search.look_beside(&courses, &OF_SPANS)?;
@@ -86,7 +87,7 @@ pub fn standing_out(reader: &Reader<'_>, shown: TimeRange, depth: Depth) -> Resu
         search.look_closer(&courses)?;
     }
     if let Some(steps) = Steps::long(shown).filter(|_| depth != Depth::First) {
-        courses = survey(reader, steps, &Filter::All)?;
+        courses = search.survey(steps)?;
         search.look_for_sure(&courses, &OF_SPANS, 1)?;
     }
     let (judged, unknown) = known(&courses, shown);
@@ -124,9 +125,17 @@ struct Search<'a> {
     to_read: BTreeSet<TraceId>,
     /// Suspects that were not followed up
     more: usize,
+    /// [`Judge::weights`] in the time of the last survey
+    weights: [f64; 2],
 }
 
 impl Search<'_> {
+    fn survey(&mut self, steps: Steps) -> Result<Vec<Course>, QueryError> {
+        let courses = survey(self.reader, steps, &Filter::All)?;
+        self.weights = self.reader.mean_weights(steps.all(), &Filter::All, &failed())?;
+        Ok(courses)
+    }
+
     fn look(&mut self, courses: &[Course], symptom: Symptom, choices: usize) -> Result<(), QueryError> {
         self.look_for_sure(courses, &[symptom], choices)?;
         self.look_beside(courses, &[symptom])
@@ -148,6 +157,7 @@ impl Search<'_> {
             needed: (courses.len().max(10) as f64 / BESIDE).ln(),
             shown_from: self.shown.start,
             since: Some(since),
+            weights: self.weights,
         };
         self.judge(judge, courses, symptoms)
     }
@@ -159,6 +169,7 @@ impl Search<'_> {
             needed: needed_among(series.saturating_mul(choices)),
             shown_from: self.shown.start,
             since: None,
+            weights: self.weights,
         };
         self.judge(judge, courses, symptoms)
     }

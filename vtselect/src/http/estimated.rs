@@ -1,36 +1,43 @@
-//! The mark of an answer whose numbers are estimates, since spans of a thinned day stood for others. One layer sets it for all APIs, so
-//! that none can forget it.
+//! The mark of an answer whose numbers are estimates, since they are of a thinned day. One layer sets it for all APIs over HTTP, so that
+//! none can forget it.
 
 use axum::extract::Request;
-use axum::http::{HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
-use common::contract::GreatestWeight;
+use common::contract::ThinnedMark;
 use std::cell::RefCell;
 
 const HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
 
 /// What people are told where an answer has room for words.
-pub const ESTIMATED: &str = "some of these days are thinned: numbers are estimated from a sample of their traces";
+pub const ESTIMATED: &str = "some of these days are thinned: numbers are estimated from the traces that were kept";
 
 tokio::task_local! {
     /// Of the queries that the request has begun.
-    static WEIGHTS: RefCell<Vec<GreatestWeight>>;
+    static MARKS: RefCell<Vec<ThinnedMark>>;
 }
 
-/// Has the answer to the request at work, if there is one, tell of a query's weights.
-pub fn tell_of_weights(weight: &GreatestWeight) {
-    _ = WEIGHTS.try_with(|all| all.borrow_mut().push(weight.clone()));
+/// Has the answer to the request at work, if there is one, go by the mark of a query.
+pub fn answer_with(mark: &ThinnedMark) {
+    _ = MARKS.try_with(|all| all.borrow_mut().push(mark.clone()));
 }
 
-/// Says `X-Estimated-Response: true` if a query of the request has counted a span for several, else nothing.
-pub async fn mark_estimated(request: Request, next: Next) -> Response {
+/// What comes of `work`, with the header `X-Estimated-Response: true` if one of its queries has counted within a thinned day.
+pub async fn with_estimated_header<T>(work: impl Future<Output = T>) -> (T, HeaderMap) {
     let marked = async {
-        let mut response = next.run(request).await;
-        if WEIGHTS.with(|all| all.borrow().iter().any(GreatestWeight::is_of_sample)) {
-            response.headers_mut().insert(HEADER, HeaderValue::from_static("true"));
+        let (done, mut headers) = (work.await, HeaderMap::new());
+        if MARKS.with(|all| all.borrow().iter().any(ThinnedMark::is_set)) {
+            headers.insert(HEADER, HeaderValue::from_static("true"));
         }
-        response
+        (done, headers)
     };
-    WEIGHTS.scope(RefCell::default(), marked).await
+    MARKS.scope(RefCell::default(), marked).await
+}
+
+/// The same as a layer.
+pub async fn mark_estimated(request: Request, next: Next) -> Response {
+    let (mut response, headers) = with_estimated_header(next.run(request)).await;
+    response.headers_mut().extend(headers);
+    response
 }

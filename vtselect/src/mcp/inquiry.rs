@@ -19,8 +19,8 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
-const ESTIMATED: &str = "ESTIMATED: some of these days are thinned. Counts, rates and quantiles are estimated from a sample of their \
-                         traces, and most ordinary traces are gone.";
+const ESTIMATED: &str = "ESTIMATED: some of these days are thinned. Counts, rates and quantiles are estimated from the traces that \
+                         were kept, and most ordinary traces are gone.";
 
 const PARTIAL: &str = "PARTIAL ANSWER: some storage nodes could not be reached, and their spans are missing.";
 
@@ -60,7 +60,7 @@ pub(super) async fn run(runner: &QueryRunner, asker: Asker, tool: &'static Tool,
     if outcome.is_ok() {
         session.answered();
     }
-    if let (Ok(report), true) = (&mut outcome, session.context().weight().is_of_sample()) {
+    if let (Ok(report), true) = (&mut outcome, session.context().thinned().is_set()) {
         report.warn(ESTIMATED);
     }
     if session.is_partial() {
@@ -93,7 +93,7 @@ impl Inquiry {
     ) -> Result<T, QueryError> {
         find(&Reader {
             ask: &|plan| self.wait(self.session.whole(plan)),
-            weight: self.session.context().weight(),
+            thinned: self.session.context().thinned(),
             tenant: self.tenant,
             filter: filter.clone(),
         })

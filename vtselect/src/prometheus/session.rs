@@ -66,7 +66,7 @@ impl PromqlSession {
                 groups,
                 partial,
                 estimated,
-                weight: self.session.context().weight().get(),
+                thinned: self.is_of_thinned_days(),
             })
         };
         let context = self.session.context();
@@ -79,7 +79,7 @@ impl PromqlSession {
         if answer.partial {
             context.mark_partial();
         }
-        context.weight().note(answer.weight);
+        context.thinned().set_if(answer.thinned);
         if answer.estimated {
             context.mark_estimated();
         }
@@ -169,7 +169,7 @@ impl PromqlSession {
 
     /// Whether spans of a thinned day were counted so far.
     pub(super) fn is_of_thinned_days(&self) -> bool {
-        self.session.context().weight().is_of_sample()
+        self.session.context().thinned().is_set()
     }
 
     /// Whether some numbers so far are estimated from a sample of the links of messages.

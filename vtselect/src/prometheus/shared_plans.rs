@@ -20,8 +20,8 @@ pub(super) struct Answered {
     pub(super) partial: bool,
     /// Some numbers are those of a sample
     pub(super) estimated: bool,
-    /// The greatest of the spans that were counted
-    pub(super) weight: u32,
+    /// Some are of a thinned day
+    pub(super) thinned: bool,
 }
 
 /// A plan that some calls ask.

@@ -6,7 +6,7 @@ use super::messages::WithMessages;
 use super::{AllowPartial, AnswerKind, Failure, FailureForm, GigabytePrice, QuerySession, asked_for_partial};
 use crate::SelectConfig;
 use crate::genai::Prices;
-use crate::http::{Params, tell_of_weights};
+use crate::http::{Params, answer_with, answer_with_cost};
 use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
 use common::ids::{TenantId, TraceId};
 use common::process::{is_memory_nearly_full, memory_beside};
@@ -198,7 +198,8 @@ impl QueryRunner {
     fn listed(&self, tenant: TenantId, timeout: Duration, asked: QueryRequest) -> QuerySession {
         let context = QueryContext::sharing(timeout, usize::MAX, self.memory.clone());
         context.allow_partial(self.allow_partial.allows(asked.kind, asked.partial));
-        tell_of_weights(context.weight());
+        answer_with(context.thinned());
+        answer_with_cost(context.cost());
         let QueryRequest { by, text, .. } = asked;
         QuerySession {
             source: self.source.clone(),

@@ -46,9 +46,12 @@ export function onEstimates(tell) {
   tellOfEstimates = tell;
 }
 
+/** @param {Response} answer */
+const isEstimate = (answer) => answer.headers.get('X-Estimated-Response') === 'true';
+
 /** @param {Response} answer @param {AbortSignal} [signal] */
 function noteEstimate(answer, signal) {
-  if (!signal || signal.aborted || estimated.has(signal) || answer.headers.get('X-Estimated-Response') !== 'true') return;
+  if (!signal || signal.aborted || estimated.has(signal) || !isEstimate(answer)) return;
   estimated.add(signal);
   tellOfEstimates(true);
   signal.addEventListener('abort', () => {
@@ -148,13 +151,13 @@ export async function* lines(path, params, how) {
  * @param {string} query
  * @param {Params} [params]
  * @param {How} [how]
- * @returns {Promise<{ rows: Record<string, string>[], partial: boolean }>}
+ * @returns {Promise<{ rows: Record<string, string>[], partial: boolean, estimated: boolean }>}
  */
 export async function rows(query, params, how) {
   const answer = await ask('logsql/query', { query, ...params }, { ...how, post: true });
   const found = [];
   for await (const row of read(answer)) found.push(row);
-  return { rows: found, partial: lacks(answer) };
+  return { rows: found, partial: lacks(answer), estimated: isEstimate(answer) };
 }
 
 /** @param {Response} answer @returns {AsyncGenerator<any, void, void>} */

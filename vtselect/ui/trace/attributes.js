@@ -96,13 +96,11 @@ function actionsOf(key, value, type, level, where) {
         const [from, to] = [where.trace.origin - HOUR, where.trace.origin + BigInt(Math.round(lengthOf(where.trace))) + 1n];
         const found = await rows(`${filter} | stats count() spans, count_uniq(trace_id) traces`, { start: String(from), end: String(to) });
         const { spans = '0', traces = '0' } = found.rows[0] ?? {};
-        who.replaceWith(
-          make(
-            'a',
-            { class: 'act', href: explore(filter, 'spans') },
-            `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')} in the hour before`,
-          ),
-        );
+        // Of a thinned day the spans are estimated, while the traces are those that were kept.
+        const others = found.estimated
+          ? `About ${counted(Number(spans), 'span')}`
+          : `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')}`;
+        who.replaceWith(make('a', { class: 'act', href: explore(filter, 'spans') }, `${others} in the hour before`));
       } catch (error) {
         who.disabled = false;
         who.textContent = error instanceof Error ? error.message : String(error);

@@ -90,9 +90,9 @@ impl RunningCount {
             }
             let span = reader.span(row as usize)?;
             let weight = span.weight();
-            query.context.weight().note(weight);
+            query.context.thinned().set_if(weight > 1);
             present_columns(&span, &mut |column| {
-                *counts.entry(column).or_default() += u64::from(weight)
+                *counts.entry(column).or_default() += u64::from(weight);
             });
         }
         Ok(())

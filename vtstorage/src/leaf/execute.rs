@@ -80,6 +80,7 @@ impl Task {
 fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), StorageError> {
     query.context.check()?;
     weights::check_asker(query)?;
+    weights::mark_thinned_days(query);
     match task {
         Task::AsPlanned => {}
         Task::Summaries(what) => return what.send(query, parts),

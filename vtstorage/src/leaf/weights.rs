@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Divides rows that are going to be counted by their weights, which the query notes. No part is empty.
+/// Divides rows that are going to be counted by their weights. No part is empty.
 pub(super) fn divide(
     query: &Query,
     source: &mut dyn RowSource,
@@ -31,10 +31,8 @@ pub(super) fn divide(
             .or_insert_with(|| RowSet::empty(rows.rows()))
             .insert(row);
     }
-    for (weight, part) in &parts {
-        query.context.weight().note(*weight);
-        rows.subtract(part);
-    }
+    query.context.thinned().set_if(!parts.is_empty());
+    parts.values().for_each(|part| rows.subtract(part));
     let single = (!rows.is_empty()).then_some((1, rows));
     Ok(single.into_iter().chain(parts).collect())
 }
@@ -45,15 +43,30 @@ pub(super) fn divide_for_groups(
     source: &mut dyn RowSource,
     rows: RowSet,
 ) -> Result<Vec<(u32, RowSet)>, StorageError> {
-    let is_by_trace = match &query.plan.shape {
-        Shape::Aggregate(groups) => groups.is_by_trace(),
-        Shape::SpanGroups(groups) => groups.is_by_trace(),
-        _ => false,
-    };
-    match is_by_trace && !rows.is_empty() {
+    match is_by_trace(&query.plan.shape) && !rows.is_empty() {
         true => Ok(vec![(1, rows)]),
         false => divide(query, source, rows),
     }
+}
+
+fn is_by_trace(shape: &Shape) -> bool {
+    match shape {
+        Shape::Aggregate(groups) => groups.is_by_trace(),
+        Shape::SpanGroups(groups) => groups.is_by_trace(),
+        _ => false,
+    }
+}
+
+/// Marks a query that counts within a thinned day. It is no proof of exact numbers that no span with a weight matches: the sample may
+/// have missed them all, or the rules keep no sample.
+pub(super) fn mark_thinned_days(query: &Query) {
+    let is_counted = match &query.plan.shape {
+        Shape::Usage(_) => false,
+        shape if is_by_trace(shape) || matches!(shape, Shape::Rows(_)) => query.context.counts_rows(),
+        shape => may_be_counted(shape),
+    };
+    let is_thinned = is_counted && query.view.has_thinned_days(query.plan.range);
+    query.context.thinned().set_if(is_thinned);
 }
 
 /// Those of the wanted rows that stand for others, ascending, each with its weight.

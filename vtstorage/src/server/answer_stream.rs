@@ -1,7 +1,7 @@
 //! Answers on their way out.
 
 use common::cluster::{NodeAnswers, NodePart};
-use common::contract::{GreatestWeight, QueryError};
+use common::contract::{CostMeter, QueryError, ThinnedMark};
 use common::query::{Answer, RowPart};
 use common::rpc::proto::AnswerFrame;
 use common::rpc::{answer_frames, status};
@@ -20,12 +20,12 @@ const LARGE: usize = 512;
 
 pub(super) type FrameStream = BoxStream<'static, Result<AnswerFrame, Status>>;
 
-/// The frames of an answer, up to its end or first error, in the schema of the question. The end tells the `weight` of the query. `held`
-/// is dropped with the stream.
+/// The frames of an answer, up to its end or first error, in the schema of the question. The end tells whether `thinned` is set, and
+/// the `cost`. `held` is dropped with the stream.
 pub(super) fn frames(
     parts: NodeAnswers,
     schema: Schema,
-    weight: GreatestWeight,
+    (thinned, cost): (ThinnedMark, CostMeter),
     held: impl Send + 'static,
 ) -> FrameStream {
     let encoded = parts.map(move |part| encode(part, schema)).buffered(AHEAD);
@@ -36,7 +36,9 @@ pub(super) fn frames(
     let frames = frames.map(move |mut frame| {
         let _ = &held;
         if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
-            end.greatest_weight = weight.get();
+            let cost = cost.read();
+            end.thinned = thinned.is_set();
+            (end.bucket_requests, end.bucket_price) = (cost.requests, cost.price);
         }
         frame
     });

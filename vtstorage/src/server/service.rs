@@ -241,9 +241,9 @@ impl Storage for StorageService {
         };
         let by = Caller::of(request.extensions());
         let listed = self.at_work.begin(tenant, by, Box::new(text), &context);
-        let weight = context.weight().clone();
+        let told = (context.thinned().clone(), context.cost().clone());
         let parts = self.node.query(query, context).await.map_err(refused)?;
-        let frames = answer_stream::frames(parts, schema, weight, (guard, turn, listed));
+        let frames = answer_stream::frames(parts, schema, told, (guard, turn, listed));
         Ok(Response::new(answer_stream::begun(frames).await))
     }
 

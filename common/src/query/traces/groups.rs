@@ -6,7 +6,7 @@
 use super::judge::{Judge, SpanCells};
 use super::table::TraceSpans;
 use super::{Stage, SummariesQuery, TraceProgram};
-use crate::contract::{GreatestWeight, QueryError};
+use crate::contract::{QueryError, ThinnedMark};
 use crate::query::eval::{ColumnValue, CompiledExpr};
 use crate::query::scalar::Bucket;
 use crate::query::states::{State, StateMut};
@@ -160,8 +160,8 @@ impl SpanGrouping {
         &self.program
     }
 
-    /// Adds the spans of a trace, each as often as its weight says, which is noted in `greatest`.
-    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut Groups, greatest: &GreatestWeight) {
+    /// Adds the spans of a trace, each as often as its weight says.
+    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut Groups, thinned: &ThinnedMark) {
         let judge = Judge::new(self.program.columns(), spans);
         let mut left: Vec<u32> = self
             .program
@@ -176,7 +176,7 @@ impl SpanGrouping {
         for span in left {
             let cells = judge.cells(span);
             let weight = weight::of_value(self.weights.and_then(|place| spans.cells(place, span).next()));
-            greatest.note(weight);
+            thinned.set_if(weight > 1);
             end.clear();
             for (of, part) in &self.by {
                 match first_result(of, &cells) {
@@ -215,9 +215,9 @@ impl SpanGrouping {
     }
 
     /// The same for a trace whose spans are at hand.
-    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut Groups, greatest: &GreatestWeight) {
+    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut Groups, thinned: &ThinnedMark) {
         let Ok(()) = self.program.table(&trace.spans).each_trace(|_, spans| {
-            self.add(&spans, range, groups, greatest);
+            self.add(&spans, range, groups, thinned);
             Ok::<_, Infallible>(())
         });
     }

@@ -23,7 +23,7 @@ fn with_reader<T>(spans: &[Span], find: impl FnOnce(&Reader<'_>) -> Result<T, Qu
     let context = QueryContext::new(Duration::from_secs(3600), 1 << 30);
     let reader = Reader {
         ask: &|plan: Plan| answer(&plan, spans, &context),
-        weight: context.weight(),
+        thinned: context.thinned(),
         tenant: TenantId::default(),
         filter: Filter::All,
     };
@@ -157,7 +157,7 @@ fn what_could_not_be_looked_at_is_said() {
     };
     let reader = Reader {
         ask: &of_earlier_release,
-        weight: context.weight(),
+        thinned: context.thinned(),
         tenant: TenantId::default(),
         filter: Filter::All,
     };

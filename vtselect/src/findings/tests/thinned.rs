@@ -34,6 +34,36 @@ fn thinning_does_not_stand_out_and_an_incident_still_does() {
 }
 
 #[test]
+fn a_few_spans_that_stand_for_many_do_not_tell_what_is_usual() {
+    // Two spans a minute. A quarter are slow, but none of the first twelve: that is chance, unless there were twenty of each.
+    let findings = |copies: u64, weight: u32| {
+        let span = |(number, copy): (u64, u64)| {
+            let start = moment(1_000.0 + number as f64 * MINUTE / 2.0);
+            let millis = if number >= 12 && number.is_multiple_of(4) {
+                200
+            } else {
+                10
+            };
+            let mut span = Span {
+                trace_id: TraceId(u128::from((number + 1) << 8 | copy).to_be_bytes()),
+                span_id: SpanId([1; 8]),
+                name: "get".into(),
+                start,
+                end: start.saturating_add(Duration::from_millis(millis)),
+                ..Span::default()
+            };
+            span.set_weight(weight);
+            span
+        };
+        let all = (0..180).flat_map(|number| (0..copies).map(move |copy| (number, copy)));
+        let spans: Vec<Span> = all.map(span).collect();
+        let found = with_reader(&spans, |reader| standing_out(reader, last_hour(), Depth::First));
+        found.findings.len()
+    };
+    assert_eq!([findings(1, 20), findings(20, 1)], [0, 1]);
+}
+
+#[test]
 fn a_span_that_stands_for_many_is_one_witness() {
     // Half of all spans are of one region, and so are the slow ones.
     let differing = |slow: u64| {

@@ -9,6 +9,7 @@ use super::message::api_v2::{
     GetOperationsRequest, GetOperationsResponse, GetServicesRequest, GetServicesResponse, GetTraceRequest,
     SpansResponseChunk,
 };
+use super::message::storage::Dependency;
 use super::model;
 use async_trait::async_trait;
 use common::query::Plan;
@@ -102,14 +103,15 @@ impl QueryService for Service {
         let call = Call::of_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
         let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
-        let dependencies = found.into_iter().map(|of| DependencyLink {
+        let link = |of: Dependency| DependencyLink {
             parent: of.parent,
             child: of.child,
             call_count: of.call_count,
             source: of.source,
-        });
-        let dependencies = dependencies.collect();
-        Ok(Response::new(GetDependenciesResponse { dependencies }))
+        };
+        Ok(found.map(|found| GetDependenciesResponse {
+            dependencies: found.into_iter().map(link).collect(),
+        }))
     }
 }
 

@@ -125,8 +125,8 @@ impl QueryService for Service {
     ) -> Result<Response<GetDependenciesResponse>, Status> {
         let call = Call::of_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let dependencies = asking::dependencies(&self.0, &call, start_time, end_time).await?;
-        Ok(Response::new(GetDependenciesResponse { dependencies }))
+        let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
+        Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
     }
 }
 

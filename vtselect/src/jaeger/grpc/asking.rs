@@ -11,6 +11,7 @@ use super::message::storage::{
     Dependency, FilterCapabilities, GetCapabilitiesResponse, Operation, SearchCapabilities, ServiceSummary, Time,
     TracesData,
 };
+use crate::http::with_estimated_header;
 use common::contract::QueryContext;
 use common::ids::TraceId;
 use common::otlp::encode::{by_origin, protobuf};
@@ -23,7 +24,8 @@ use futures::stream::{self, BoxStream};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tonic::Status;
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Response, Status};
 
 pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
@@ -221,24 +223,30 @@ pub(super) async fn operations(
     Ok(operations.into_iter().map(operation).collect())
 }
 
-/// Calls between services. Both times are needed, as in Jaeger.
+/// Calls between services; only the metadata have room to say that they are estimated. Both times are needed, as in Jaeger.
 pub(super) async fn dependencies(
     api: &JaegerApi,
     call: &Call,
     start: Option<Time>,
     end: Option<Time>,
-) -> Result<Vec<Dependency>, Status> {
+) -> Result<Response<Vec<Dependency>>, Status> {
     if start.is_none() || end.is_none() {
         return Err(Status::invalid_argument("start_time and end_time are required"));
     }
-    let (edges, _) = find_dependencies(api, call, range(start, end)?).await?;
+    let (found, headers) = with_estimated_header(find_dependencies(api, call, range(start, end)?)).await;
+    let (edges, _) = found?;
     let dependency = |((parent, child), call_count)| Dependency {
         parent,
         child,
         call_count,
         source: String::new(),
     };
-    Ok(edges.into_iter().map(dependency).collect())
+    let edges = edges.into_iter().map(dependency).collect();
+    Ok(Response::from_parts(
+        MetadataMap::from_headers(headers),
+        edges,
+        Extensions::new(),
+    ))
 }
 
 /// The traces of a search without their spans.

@@ -139,8 +139,8 @@ impl DependencyReader for Storage {
     ) -> Result<Response<GetDependenciesResponse>, Status> {
         let call = Call::of_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let dependencies = asking::dependencies(&self.0, &call, start_time, end_time).await?;
-        Ok(Response::new(GetDependenciesResponse { dependencies }))
+        let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
+        Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
     }
 }
 

@@ -275,6 +275,26 @@ async fn large_traces_come_in_several_messages() {
 }
 
 #[tokio::test]
+async fn calls_of_a_thinned_day_are_marked_in_the_metadata() {
+    let (start_time, end_time) = (Some(Time::of(START)), Some(Time::of(START + 1_000_000_000)));
+    let between = GetDependenciesRequest { start_time, end_time };
+    let is_marked = |metadata: &tonic::metadata::MetadataMap| metadata.contains_key("x-estimated-response");
+    for weight in [1, 20] {
+        let mut spans = [span(7, 1, None, "shop"), span(7, 2, Some(1), "mail")];
+        spans.iter_mut().for_each(|span| span.set_weight(weight));
+        let router = served_with(&spans).await;
+        let mut of_storage = DependencyReaderClient::new(router.clone());
+        let of_storage = of_storage.get_dependencies(between).await.unwrap();
+        assert_eq!(of_storage.get_ref().dependencies[0].call_count, u64::from(weight));
+        let of_v3 = V3::new(router.clone()).get_dependencies(between).await.unwrap();
+        let between = api_v2::GetDependenciesRequest { start_time, end_time };
+        let of_v2 = V2::new(router).get_dependencies(between).await.unwrap();
+        let all = [of_storage.metadata(), of_v3.metadata(), of_v2.metadata()];
+        assert_eq!(all.map(is_marked), [weight > 1; 3]);
+    }
+}
+
+#[tokio::test]
 async fn a_jaeger_binary_draws_the_architecture() {
     let mut client = DependencyReaderClient::new(served().await);
     let between = |start_time, end_time| GetDependenciesRequest { start_time, end_time };

@@ -16,6 +16,7 @@ use super::super::{ParseContext, parse_typed_query};
 use super::LogsqlApi;
 use super::arguments::Call;
 use super::error::{ApiError, ErrorForm};
+use super::findings::with_reader;
 use super::slow;
 use crate::query::differences::{Compared, FieldDifferences, Sides, ValueDifference};
 
@@ -89,7 +90,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         };
         // What is selected is so among the spans of the query.
         let plan = Plan {
-            filter: all.filter,
+            filter: all.filter.clone(),
             ..compared.plan()
         };
         let (answer, _account) = engine.whole(plan)?;
@@ -97,14 +98,18 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
             Answer::Groups { groups, .. } => compared.read(groups),
             _ => return Err(QueryError::unexpected().into()),
         };
+        let weight = with_reader(engine, all, |reader| {
+            reader.mean_weight(compared.range, compared.selection)
+        })?;
+        let weight = (weight.round() as u64).max(1);
         let least = match few {
-            true => (found.spans.selection / ONE_IN).clamp(1, LEAST_SELECTED),
+            true => (found.spans.selection / weight / ONE_IN).clamp(1, LEAST_SELECTED),
             false => LEAST_SELECTED,
         };
         let fields = found
             .fields
             .into_iter()
-            .filter_map(|field| ListedField::of(field, found.spans, least, limit));
+            .filter_map(|field| ListedField::of(field, found.spans, least, weight, limit));
         let mut answered = Answered {
             selected: found.spans.selection,
             rest: found.spans.rest,
@@ -169,14 +174,17 @@ pub(super) fn alone(plan: Plan) -> Filter {
 }
 
 impl ListedField {
-    /// `None` for fields that say nothing: one value everywhere, or hardly any selected span with a value.
-    fn of(field: FieldDifferences, all: Sides, least: u64, limit: usize) -> Option<Self> {
+    /// `None` for fields that say nothing: one value everywhere, or hardly any selected span with a value. A selected span that stands
+    /// for `weight` others is one witness.
+    fn of(field: FieldDifferences, all: Sides, least: u64, weight: u64, limit: usize) -> Option<Self> {
         let FieldDifferences { column, count, values } = field;
         // Exceptions say that spans failed, not what sets them apart.
         if count == Some(1) || matches!(column, Column::Event { .. } | Column::Link { .. }) {
             return None;
         }
-        let frequent = values.into_iter().filter(|value| value.spans.selection >= least);
+        let frequent = values
+            .into_iter()
+            .filter(|value| value.spans.selection >= least * weight);
         let mut top: Vec<Value> = frequent.map(|value| Value::of(&column, value)).collect();
         if top.is_empty() && count.is_some() {
             return None;
@@ -184,8 +192,8 @@ impl ListedField {
         top.sort_by(|a, b| b.difference.total_cmp(&a.difference));
         let share = |value: &Value| value.selected as f64 / all.selection.max(1) as f64;
         // Among few selected spans any id has a large share: then the number of values tells ids from others.
-        let has_few = count.is_some_and(|count| count as u64 * ONE_IN <= all.selection + all.rest);
-        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED || has_few;
+        let has_few = count.is_some_and(|count| count as u64 * weight * ONE_IN <= all.selection + all.rest);
+        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED * weight || has_few;
         let spread = !top
             .iter()
             .any(|value| share(value) >= LEAST_SHARE && is_frequent(value));

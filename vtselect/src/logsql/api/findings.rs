@@ -52,21 +52,16 @@ async fn respond<A: Send + 'static>(
         let (own, now) = (read(&call.call)?, UnixNanos(call.call.now.max(0).cast_unsigned()));
         let work = move |engine: &Engine, query: &Query| {
             let all = engine.plan(query, Shape::Columns)?;
-            let ask = |plan: Plan| engine.whole(plan).map(|(answer, _)| answer).map_err(of_query);
-            let reader = &Reader {
-                ask: &ask,
-                weight: engine.limits().weight(),
-                tenant: all.tenant,
-                filter: all.filter,
-            };
             let range = bounded(all.range, now);
-            let asked = SpansAsked {
-                reader,
-                range,
-                engine,
-                query,
-            };
-            Ok(find(&asked, own)?.to_string())
+            with_reader(engine, all, |reader| {
+                let asked = SpansAsked {
+                    reader,
+                    range,
+                    engine,
+                    query,
+                };
+                Ok(find(&asked, own)?.to_string())
+            })
         };
         api.answer(&call, None, work).await
     };
@@ -84,6 +79,16 @@ fn bounded(range: TimeRange, now: UnixNanos) -> TimeRange {
         UnixNanos(0) => TimeRange::new(end.saturating_sub(RANGE), end),
         start => TimeRange::new(start, end),
     }
+}
+
+/// Has `read` ask about the spans that the filter of `all` holds for.
+pub(super) fn with_reader<T>(engine: &Engine, all: Plan, read: impl FnOnce(&Reader<'_>) -> T) -> T {
+    read(&Reader {
+        ask: &|plan: Plan| engine.whole(plan).map(|(answer, _)| answer).map_err(of_query),
+        thinned: engine.limits().thinned(),
+        tenant: all.tenant,
+        filter: all.filter,
+    })
 }
 
 fn of_query(error: ExecError) -> QueryError {

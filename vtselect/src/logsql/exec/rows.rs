@@ -63,8 +63,9 @@ impl Rows {
         !self.weights.is_empty()
     }
 
-    pub fn greatest_weight(&self) -> u32 {
-        self.weights.iter().copied().max().unwrap_or(1)
+    /// Whether one does.
+    pub fn stand_for_more(&self) -> bool {
+        self.weights.iter().any(|weight| *weight > 1)
     }
 
     /// Sets the weights: one for each row, or none.

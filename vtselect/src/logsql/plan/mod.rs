@@ -37,13 +37,20 @@ pub struct Planned<'q> {
 }
 
 impl Planned<'_> {
-    /// Whether a pipe that is left counts rows, or sums their values.
+    /// Whether a pipe that is left counts rows, or makes anything else of all of them.
     pub fn counts_rows(&self) -> bool {
-        self.pipes.iter().any(|pipe| match pipe {
-            Pipe::Uniq(uniq) => uniq.hits.is_some(),
-            Pipe::Stats(_) | Pipe::RunningStats(_) | Pipe::TotalStats(_) | Pipe::Top(_) => true,
-            Pipe::FieldValues(_) | Pipe::FieldNames(_) | Pipe::Facets(_) => true,
-            _ => false,
+        self.pipes.iter().any(|pipe| {
+            matches!(
+                pipe,
+                Pipe::Stats(_)
+                    | Pipe::RunningStats(_)
+                    | Pipe::TotalStats(_)
+                    | Pipe::Top(_)
+                    | Pipe::Uniq(_)
+                    | Pipe::FieldValues(_)
+                    | Pipe::FieldNames(_)
+                    | Pipe::Facets(_)
+            )
         })
     }
 

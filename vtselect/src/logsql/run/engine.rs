@@ -103,6 +103,9 @@ impl Engine {
         let filter = with_values(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
         let filter = self.with_labels(filter)?;
         let mut planned = plan(query, &filter, self.0.request.tenant)?;
+        if planned.counts_rows() {
+            self.limits().set_counts_rows();
+        }
         if planned.counts_rows() || matches!(taker, Taker::Pipes) {
             planned.add_weights();
         }
@@ -233,7 +236,7 @@ impl Input<'_> {
     fn push_through(&self, pipeline: &mut Pipeline, out: &mut Out<'_>) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
         let mut push = |rows: Rows| {
-            self.context.query.weight().note(rows.greatest_weight());
+            self.context.query.thinned().set_if(rows.stand_for_more());
             pipeline.push(rows, out)
         };
         match &self.planned.source {

@@ -23,12 +23,12 @@ async fn judge(asker: &Asker, plan: &Plan, query: SpanGroupsQuery, extent: Exten
     let grouping = SpanGrouping::new(&plan.filter, &query)?;
     let read = candidates(asker, plan, usize::MAX, Order::Newest, extent).await?;
     let Candidates { found, stats, reserved } = read;
-    let (range, weight) = (plan.range, asker.out.context.weight().clone());
+    let (range, thinned) = (plan.range, asker.out.context.thinned().clone());
     let group = move || {
         let mut groups = query.empty_groups();
         found
             .iter()
-            .for_each(|found| grouping.add_trace(&found.trace, range, &mut groups, &weight));
+            .for_each(|found| grouping.add_trace(&found.trace, range, &mut groups, &thinned));
         groups
     };
     let groups = tokio::task::spawn_blocking(group)

@@ -138,7 +138,7 @@ impl GraphReading {
                 Ok(())
             })
             .await?;
-            senders.add_calls(groups, self.context.weight());
+            senders.add_calls(groups, self.context.thinned());
         }
         Ok(())
     }

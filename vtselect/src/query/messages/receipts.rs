@@ -7,7 +7,7 @@
 //! - A link to a span that is not stored is no call, as a parent that is not stored makes none.
 //! - Thinning keeps two traces independently: a message between them is seen once in the product of their weights, and counts that often.
 
-use common::contract::{GreatestWeight, QueryContext, QueryError};
+use common::contract::{QueryContext, QueryError, ThinnedMark};
 use common::ids::{SpanId, TraceId};
 use common::query::graph::{Connection, GraphQuery, Measured, Side, links_of_messages, waited};
 use common::query::{Column, Filter, GroupKey, Groups, Predicate, SpanField, TextMatch};
@@ -30,7 +30,7 @@ struct Party {
     start: UnixNanos,
     duration: i64,
     failed: bool,
-    weight: u32,
+    weight: u64,
     service: KeyPart,
     /// Those of the query's other keys that are of its side
     keys: Vec<KeyPart>,
@@ -51,7 +51,7 @@ impl Party {
             start: span.start,
             duration: i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX),
             failed: span.status_code == StatusCode::ERROR,
-            weight: span.weight(),
+            weight: span.weight().into(),
             service: part(&GroupKey {
                 column: Column::service(),
                 bucket: None,
@@ -196,8 +196,8 @@ impl<'r> Senders<'r> {
         }
     }
 
-    /// Adds a call for each receipt whose sender was found, and notes its weight.
-    pub(super) fn add_calls(&self, groups: &mut Groups, greatest: &GreatestWeight) {
+    /// Adds a call for each receipt whose sender was found.
+    pub(super) fn add_calls(&self, groups: &mut Groups, thinned: &ThinnedMark) {
         let (fresh, mut key) = (self.what.new_states(), Vec::new());
         for receipt in self.receipts {
             let Some(sender) = self.sender_of(receipt) else {
@@ -216,11 +216,11 @@ impl<'r> Senders<'r> {
             let group = groups.place(&key, &fresh);
             let weight = match receipt.is_within_trace() {
                 true => consumer.weight,
-                false => consumer.weight.saturating_mul(sender.weight),
+                false => consumer.weight * sender.weight,
             };
-            greatest.note(weight);
+            thinned.set_if(weight > 1);
             self.what
-                .add_call(groups, group, call, receipt.weight.saturating_mul(weight.into()));
+                .add_call(groups, group, call, receipt.weight.saturating_mul(weight));
         }
     }
 

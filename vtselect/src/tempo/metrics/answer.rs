@@ -132,16 +132,15 @@ impl Answered {
     }
 
     fn status(&self) -> (PartialStatus, String) {
-        let message = match (self.partial, self.is_cut) {
-            (true, _) => "some storage nodes could not be reached: their spans are missing",
-            (false, true) => "there are more series: maxSeries says how many are wanted",
-            // `PARTIAL` would tell clients that something is missing.
-            (false, false) if self.query.weight().is_of_sample() => {
-                return (PartialStatus::Complete, ESTIMATED.to_owned());
-            }
-            (false, false) => return (PartialStatus::Complete, String::new()),
+        let missing = match (self.partial, self.is_cut) {
+            (true, _) => Some("some storage nodes could not be reached: their spans are missing"),
+            (false, true) => Some("there are more series: maxSeries says how many are wanted"),
+            (false, false) => None,
         };
-        (PartialStatus::Partial, message.to_owned())
+        // An estimate is complete: `PARTIAL` would tell clients that something is missing.
+        let status = missing.map_or(PartialStatus::Complete, |_| PartialStatus::Partial);
+        let estimated = self.query.thinned().is_set().then_some(ESTIMATED);
+        (status, Vec::from_iter(missing.into_iter().chain(estimated)).join("; "))
     }
 
     /// Numbers by interval.

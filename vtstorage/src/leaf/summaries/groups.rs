@@ -89,7 +89,7 @@ impl SpanGroups {
         pieces::each_trace(query, &self.prepared, traces, move |_, _, spans| {
             let known = idle.lock().pop();
             let (mut groups, mut reserved) = known.unwrap_or_else(|| (empty.clone(), 0));
-            grouping.add(spans, range, &mut groups, context.weight());
+            grouping.add(spans, range, &mut groups, context.thinned());
             // What states hold beyond their own size is counted when the groups are merged: to look at each takes long.
             let bytes = groups.own_bytes();
             if let Some(more) = bytes.checked_sub(reserved) {

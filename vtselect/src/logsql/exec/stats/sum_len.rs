@@ -21,7 +21,7 @@ impl Function for SumLen {
 
     fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
         columns.for_each(rows, |value, times| {
-            state.add(value.len() as u64 * times * columns.weight())
+            state.add(value.len() as u64 * times * columns.weight());
         });
     }
 

@@ -167,7 +167,7 @@ impl View {
             early.for_each(|(number, _)| hidden.insert(number));
         }
         if let Some((editions, sight)) = &self.editions
-            && UnixNanos(head.min_start).day() < editions.first_untouched_day()
+            && (head.batch.epoch.is_thinned() || UnixNanos(head.min_start).day() < editions.first_untouched_day())
         {
             let is_seen = |start: u64| editions.has(*sight, UnixNanos(start).day(), head.batch.epoch);
             let others = (0..).zip(&head.batch.rows).filter(|(_, row)| !is_seen(row.start));
@@ -245,14 +245,19 @@ impl View {
         self.first_days = Some(first).filter(|first| first.earliest() < first.latest());
     }
 
+    /// Whether thinning has taken spans from a day of the range.
+    pub(crate) fn has_thinned_days(&self, range: TimeRange) -> bool {
+        let asked = range.start.day()..=range.end.day();
+        let mut days = self.editions.iter().flat_map(|(editions, _)| &editions.keeping.days);
+        days.any(|(day, of)| asked.contains(day) && of.is_shown() && of.one_in != 1)
+    }
+
     /// Leaves out the editions that somebody does not see.
     pub(crate) fn keep_editions(&mut self, editions: Arc<Editions>, sight: Sight) {
-        if editions.are_unused() {
-            return;
-        }
-        let is_seen = |block: &Arc<StoredBlock>| editions.has(sight, block.day, block.epoch());
         let all = self.partitions.clone();
-        for (day, both) in all.range(..editions.first_untouched_day()) {
+        for (day, both) in all.iter() {
+            let of_day = editions.of_day(*day);
+            let is_seen = |block: &Arc<StoredBlock>| of_day.has(sight, block.epoch());
             if !both.blocks.iter().all(is_seen) {
                 let mut seen = PartitionView::clone(both);
                 seen.blocks.retain(is_seen);

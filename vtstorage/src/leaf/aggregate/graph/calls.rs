@@ -111,18 +111,17 @@ impl<'s> Calls<'s> {
         group
     }
 
-    /// Adds what the calls say to the states of their groups, and gives their greatest weight.
-    pub(super) fn add_to(self, all: &mut Accumulator) -> u32 {
-        let mut greatest = 1;
+    /// Adds what the calls say to the states of their groups, and tells whether any had a weight.
+    pub(super) fn add_to(self, all: &mut Accumulator) -> bool {
+        let has_weights = !self.weighted.is_empty();
         for (call, weight) in &self.weighted {
             let place = all.place(self.keys.get(call.group as usize));
             self.what
                 .add_call(all.groups_mut(), place, call.measured, u64::from(*weight));
-            greatest = greatest.max(*weight);
         }
         all.added(self.weighted.len());
         self.add_single_calls(all);
-        greatest
+        has_weights
     }
 
     fn add_single_calls(self, all: &mut Accumulator) {

@@ -92,12 +92,12 @@ impl RunningGraph {
             Some(groups) => self.of_groups(groups),
             None => {
                 let mut found = self.of_groups(self.what.empty_groups());
-                let weight = self.query.read_block_with(block, self.cached.caching(part), |rows| {
+                let has_weights = self.query.read_block_with(block, self.cached.caching(part), |rows| {
                     self.add(&mut found, rows, apart).map(Some)
                 })?;
-                self.query.context.weight().note(weight.unwrap_or(1));
+                self.query.context.thinned().set_if(has_weights == Some(true));
                 // Kept calls would not say that they are estimates, and a thinned block is soon read.
-                if weight == Some(1) {
+                if has_weights == Some(false) {
                     asked.keep(found.groups());
                 }
                 found
@@ -115,17 +115,17 @@ impl RunningGraph {
         Accumulator::of(groups, self.what.new_states())
     }
 
-    /// Adds the calls of a block, and gives their greatest weight.
+    /// Adds the calls of a block, and tells whether any had a weight.
     fn add(
         &self,
         all: &mut Accumulator,
         rows: &mut BlockRows<'_>,
         apart: Option<&HashSet<u32>>,
-    ) -> Result<u32, StorageError> {
+    ) -> Result<bool, StorageError> {
         let query = &self.query;
         let counting = query.filter.select(rows, query.tenant(), &[query.range()])?;
         let Some(counting) = counting.filter(|counting| !counting.is_empty()) else {
-            return Ok(1);
+            return Ok(false);
         };
         query.count_block();
         query.count_rows(rows);
@@ -185,8 +185,8 @@ fn places_of(parents: &Parents, rows: &mut BlockRows<'_>, traces: &[Range<u32>])
     Ok(traces.iter().cloned().flatten().map(place).collect())
 }
 
-/// Adds the calls of traces whose spans lie side by side, and gives their greatest weight.
-fn find(what: &GraphQuery, spans: &Spans, traces: &[Range<u32>], all: &mut Accumulator) -> Result<u32, StorageError> {
+/// Adds the calls of traces whose spans lie side by side, and tells whether any had a weight.
+fn find(what: &GraphQuery, spans: &Spans, traces: &[Range<u32>], all: &mut Accumulator) -> Result<bool, StorageError> {
     let (mut pairing, mut calls) = (Pairing::default(), Calls::new(what, spans));
     let mut first = 0;
     for (number, trace) in traces.iter().enumerate() {

@@ -218,7 +218,8 @@ impl<'q> Whole<'q> {
                 calls.add(&call, |place| trace.get(place as usize).copied().unwrap_or(usize::MAX));
             });
         }
-        self.query.context.weight().note(calls.add_to(all));
+        let has_weights = calls.add_to(all);
+        self.query.context.thinned().set_if(has_weights);
         self.query.context.release(self.reserved);
         Ok(())
     }
