@@ -77,6 +77,7 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
     let keeper = NodeKeeper::alone(engine.clone());
     let thinning = tokio::spawn(keeper.clone().follow());
     let bucket = NodeBucket::alone(bucket, engine.clone(), keeper.clone()).map_err(SetupError::Io)?;
+    bucket.fetch_indexes().await;
     let moving = tokio::spawn(bucket.clone().follow());
     let operators = internal_router(engine.clone())
         .merge(bucket.router())

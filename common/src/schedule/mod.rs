@@ -17,5 +17,5 @@ mod pool;
 mod queue;
 mod work;
 
-pub use pool::WorkPool;
+pub use pool::{Restraint, WorkPool};
 pub use work::{give_way, hold, idle, part};

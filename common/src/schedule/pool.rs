@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -21,8 +21,18 @@ pub struct WorkPool {
     threads: usize,
 }
 
+/// How the threads of a pool leave the CPUs to more urgent work outside of it.
+pub trait Restraint: Send + Sync + 'static {
+    /// Called by each thread before its first job.
+    fn begin_thread(&self);
+
+    /// Called by a thread after each piece of work, with the CPU time of that. While it sleeps here, no other one takes its place.
+    fn rest(&self, worked: Duration);
+}
+
 pub(super) struct PoolInner {
     name: String,
+    pub(super) restraint: Option<Arc<dyn Restraint>>,
     /// Threads that are kept when they have nothing to do
     kept: usize,
     pub(super) state: Mutex<State>,
@@ -59,9 +69,14 @@ impl WorkPool {
     /// # Errors
     /// When the system has no thread.
     pub fn new(name: &str, threads: usize) -> std::io::Result<Self> {
+        Self::start(name, threads, None)
+    }
+
+    fn start(name: &str, threads: usize, restraint: Option<Arc<dyn Restraint>>) -> std::io::Result<Self> {
         let threads = threads.max(1);
         let shared = Arc::new(PoolInner {
             name: name.into(),
+            restraint,
             kept: 4 * threads,
             state: Mutex::new(State {
                 queue: RunQueue::new(threads),
@@ -84,7 +99,15 @@ impl WorkPool {
     /// # Errors
     /// When the system has no thread.
     pub fn on_all_cpus(name: &str) -> std::io::Result<Self> {
-        Self::new(name, std::thread::available_parallelism().map_or(1, usize::from))
+        Self::new(name, cpus())
+    }
+
+    /// As [`Self::on_all_cpus`], for queries that can wait.
+    ///
+    /// # Errors
+    /// When the system has no thread.
+    pub fn restrained(name: &str, restraint: Arc<dyn Restraint>) -> std::io::Result<Self> {
+        Self::start(name, cpus(), Some(restraint))
     }
 
     /// The number of threads that work at a time.
@@ -146,6 +169,10 @@ impl WorkPool {
     }
 }
 
+fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
 impl PoolInner {
     /// Queues something.
     pub(super) fn wait(self: &Arc<Self>, state: &mut State, owner: Owner, start: Start) {
@@ -181,6 +208,9 @@ impl PoolInner {
     }
 
     fn work(self: Arc<Self>) {
+        if let Some(restraint) = &self.restraint {
+            restraint.begin_thread();
+        }
         while let Some((owner, job)) = self.next() {
             work::work_on(&self, owner, job);
         }

@@ -180,7 +180,7 @@ impl Work {
         if Instant::now() < self.until {
             return Ok(());
         }
-        let used = self.used();
+        let used = self.end_piece();
         let mut state = self.pool.state.lock();
         state.queue.charge(&self.owner, used);
         let others_wait = state.queue.is_contended();
@@ -220,7 +220,7 @@ impl Work {
 
     /// Leaves the place to others.
     fn leave(&mut self) {
-        let used = self.used();
+        let used = self.end_piece();
         let mut state = self.pool.state.lock();
         state.queue.charge(&self.owner, used);
         state.queue.leave(&self.owner);
@@ -255,12 +255,15 @@ impl Work {
         self.owner.waited(since.elapsed());
     }
 
-    /// What the thread has used since the last call.
-    fn used(&mut self) -> Duration {
+    /// Gives what the thread has used since the last call, and rests for it where the pool is restrained.
+    fn end_piece(&mut self) -> Duration {
         let now = cpu_of_this_thread();
         let used = now.saturating_sub(self.charged);
         self.charged = now;
         self.owner.context.usage().add_cpu(used);
+        if let Some(restraint) = &self.pool.restraint {
+            restraint.rest(used);
+        }
         used
     }
 }

@@ -12,6 +12,7 @@ use futures::TryStreamExt as _;
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -128,11 +129,21 @@ impl Client {
 
     /// A piece of an object, with the right checksum.
     pub(super) async fn piece(&self, name: &str, piece: Piece) -> Result<Bytes, BucketError> {
-        let get =
-            move |store: Arc<dyn ObjectStore>, path: Path| async move { store.get_range(&path, piece.range()).await };
-        let read = self.request(READ, name, piece.bytes, get).await.inspect(count_read);
-        let checked = read.and_then(|bytes| piece.checked(name, bytes));
-        if let Err(BucketError::Missing(_) | BucketError::Damaged { .. }) = checked {
+        self.read(name, piece.range(), |bytes| piece.checked(name, bytes)).await
+    }
+
+    /// What `check` makes of some bytes of an object.
+    pub(super) async fn read<T>(
+        &self,
+        name: &str,
+        range: Range<u64>,
+        check: impl FnOnce(Bytes) -> Result<T, BucketError>,
+    ) -> Result<T, BucketError> {
+        let bytes = range.end.saturating_sub(range.start);
+        let get = move |store: Arc<dyn ObjectStore>, path: Path| async move { store.get_range(&path, range).await };
+        let read = self.request(READ, name, bytes, get).await.inspect(count_read);
+        let checked = read.and_then(check);
+        if checked.as_ref().is_err_and(BucketError::is_loss) {
             count_error(READ);
         }
         checked

@@ -1,6 +1,7 @@
 //! Flags of the bucket.
 
 use super::error::BucketError;
+use crate::engine::block::BlockOptions;
 use common::config::{ByteSize, Period};
 use std::path::PathBuf;
 
@@ -39,12 +40,12 @@ pub struct BucketConfig {
     #[arg(long = "bucket.timeout", default_value_t = TIMEOUT)]
     pub bucket_timeout: Period,
 
-    /// Maximum number of requests to the bucket that one node makes for one query. A query that needs more fails. A request reads
-    /// up to about 100,000 spans. 0: no limit
+    /// Maximum number of requests to the bucket that one node makes for one query. A query that needs more fails. A block of
+    /// about 100,000 spans takes one to three. 0: no limit
     #[arg(long = "bucket.maxRequestsPerQuery", default_value_t = MAX_REQUESTS, value_name = "REQUESTS")]
     pub bucket_max_requests_per_query: u64,
 
-    /// What a million reads from the bucket cost, in any currency. For metrics and logs
+    /// What a million reads from the bucket cost, in any currency. For the price of queries, and metrics
     #[arg(long = "bucket.pricePerMillionReads", default_value_t = PRICE_OF_READS, value_name = "PRICE")]
     pub bucket_price_per_million_reads: f64,
 
@@ -65,6 +66,30 @@ impl Default for BucketConfig {
             bucket_max_requests_per_query: MAX_REQUESTS,
             bucket_price_per_million_reads: PRICE_OF_READS,
             bucket_price_per_million_writes: PRICE_OF_WRITES,
+        }
+    }
+}
+
+/// Sizes that have no flag, all but the first in bytes. Tests have smaller ones.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sizes {
+    /// Rows are collected for a block while they are no more
+    pub(super) block_rows: usize,
+    /// An object is full with so many: it is held in memory, and written anew for a single trace that is erased
+    pub(super) object: usize,
+    /// To read so many in vain is better than another request
+    pub(super) gap: u64,
+    /// Blocks are read ahead whole if all that a query expects have no more
+    pub(super) whole_ahead: u64,
+}
+
+impl Default for Sizes {
+    fn default() -> Self {
+        Self {
+            block_rows: BlockOptions::default().max_rows as usize,
+            object: 64 << 20,
+            gap: 512 << 10,
+            whole_ahead: 16 << 20,
         }
     }
 }

@@ -79,7 +79,7 @@ impl RunCopy {
     }
 
     /// Whether there is a copy of the index of this object. Blocks.
-    pub(super) fn has(&self, number: usize) -> bool {
+    fn has(&self, number: usize) -> bool {
         self.index(number).exists()
     }
 

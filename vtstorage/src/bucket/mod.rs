@@ -2,7 +2,7 @@
 //! without what has to go, and deletes them. It knows nothing of a cluster: who calls says what lies there.
 //!
 //! Nothing in a bucket is ever changed. A [`Run`] names a *manifest*, which lists *objects* with a checksum for each piece of them.
-//! An object is blocks as a disk has them, and behind these their *index*, which nodes copy to their disks.
+//! An object is blocks as a disk has them, column by column, and behind these their *index*, which nodes copy to their disks.
 //!
 //! | Room | What is in it |
 //! |---|---|
@@ -10,8 +10,10 @@
 //! | `format`, `paths` | The bytes of manifests and objects, and their names |
 //! | `address`, `clouds`, `client` | Requests: where to, as whom, how long they may take, what they cost |
 //! | `copies` | Manifests and indexes on this node's disk |
+//! | `pace` | How work on the bucket leaves the CPUs to queries of recent days |
 //! | `read` | Queries, their caches and their limit |
 //! | `write`, `rewrite`, `check` | Making runs of a store's day and of other runs; reading them back |
+//! | `thin`, `salvage` | Runs with the spans that keep rules leave, and with the objects that are not lost |
 //! | `days` | Which runs a day consists of; deleting |
 
 mod address;
@@ -24,11 +26,14 @@ mod copies;
 mod days;
 mod error;
 mod format;
+mod pace;
 mod paths;
 mod read;
 mod rewrite;
+mod salvage;
 #[cfg(test)]
 mod tests;
+mod thin;
 mod write;
 
 pub use config::BucketConfig;
@@ -40,6 +45,7 @@ pub use rewrite::Removal;
 
 use client::Client;
 use common::ids::Epoch;
+use config::Sizes;
 use copies::Copies;
 use read::Reader;
 use std::fmt;
@@ -58,6 +64,7 @@ pub struct Bucket {
     client: Arc<Client>,
     copies: Arc<Copies>,
     reader: Arc<Reader>,
+    sizes: Sizes,
 }
 
 impl fmt::Debug for Bucket {
@@ -78,6 +85,7 @@ impl Bucket {
             client: Arc::new(Client::open(url, config)?),
             copies: Arc::new(Copies::new(index_dir)),
             reader: Arc::new(Reader::new(config)?),
+            sizes: Sizes::default(),
         }))
     }
 

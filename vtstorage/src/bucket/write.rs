@@ -2,8 +2,10 @@
 //! their rows are read in the order of time, and encoded anew.
 
 use super::client::Client;
+use super::config::Sizes;
 use super::error::BucketError;
 use super::format::{Manifest, ObjectEntry, ObjectWriter, Run};
+use super::pace::Pace;
 use super::paths::{self, Writer};
 use super::{Bucket, EPOCH};
 use crate::engine::batch::SpanBatch;
@@ -12,7 +14,9 @@ use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource as _};
 use crate::engine::store::{Engine, Sight, View, background};
 use common::cluster::{Extent, SlotSet};
+use common::schedule::Restraint as _;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use std::cell::Cell;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -27,18 +31,16 @@ impl Bucket {
     /// When some of it cannot be read, or the bucket does not take it.
     pub async fn write(&self, engine: &Engine, day: u32, extent: Extent, writer: &Writer) -> Result<Run, BucketError> {
         let view = view_of(engine, day, &extent).await?;
-        let (writer, rest) = (writer.clone(), engine.rest_for_queries());
+        let writer = writer.clone();
         self.work(move |work| {
             let mut upload = Upload::new(work, writer, day);
             let mut blocks: Vec<_> = view.blocks().filter(|block| block.day == day).collect();
             blocks.sort_by_key(|block| (block.summary.min_start, block.id));
             for block in blocks {
                 work.go_on()?;
-                let begun = Instant::now();
                 for batch in rows_of(&view, block, &extent)? {
                     upload.add_rows(batch)?;
                 }
-                rest(begun);
             }
             upload.end_object()?;
             let mut slots = SlotSet::new();
@@ -57,7 +59,11 @@ impl Bucket {
         let work = Work {
             client: self.client.clone(),
             caller: Arc::downgrade(&waiting),
+            pace: self.reader.pace.clone(),
+            working_since: Cell::new(Instant::now()),
+            sizes: self.sizes,
         };
+        let _cold = self.reader.pace.begin();
         background::done(move || Ok(job(&work))).await?
     }
 }
@@ -111,11 +117,17 @@ fn rows_of(view: &View, block: &StoredBlock, extent: &Extent) -> Result<Vec<Span
 pub(super) struct Work {
     pub(super) client: Arc<Client>,
     caller: Weak<()>,
+    pace: Arc<Pace>,
+    /// It has neither rested nor waited since then
+    working_since: Cell<Instant>,
+    sizes: Sizes,
 }
 
 impl Work {
-    /// Fails once nobody waits for the outcome.
+    /// To be called for each block: it rests while queries of recent days come, and fails once nobody waits for the outcome.
     pub(super) fn go_on(&self) -> Result<(), BucketError> {
+        self.pace.rest(self.working_since.get().elapsed());
+        self.working_since.set(Instant::now());
         match self.caller.strong_count() {
             0 => Err(StorageError::Closed.into()),
             _ => Ok(()),
@@ -124,7 +136,9 @@ impl Work {
 
     pub(super) fn wait<T>(&self, request: impl Future<Output = Result<T, BucketError>>) -> Result<T, BucketError> {
         self.go_on()?;
-        self.client.threads().block_on(request)
+        let outcome = self.client.threads().block_on(request);
+        self.working_since.set(Instant::now());
+        outcome
     }
 }
 
@@ -156,12 +170,12 @@ impl<'w> Upload<'w> {
         }
     }
 
-    fn add_rows(&mut self, mut batch: SpanBatch) -> Result<(), BucketError> {
+    pub(super) fn add_rows(&mut self, mut batch: SpanBatch) -> Result<(), BucketError> {
         let (rows, memory) = (batch.rows.len(), batch.memory_bytes());
-        if self.rows + rows > BlockOptions::default().max_rows as usize || self.memory + memory > BLOCK_MEMORY {
+        if self.rows + rows > self.work.sizes.block_rows || self.memory + memory > BLOCK_MEMORY {
             self.end_block()?;
         }
-        if self.object.is_full() {
+        if self.object.is_full(self.work.sizes.object) {
             self.end_object()?;
         }
         batch.epoch = EPOCH;

@@ -1,4 +1,4 @@
-//! The chunks of a block as one piece: their number (4 bytes); for each, ascending, its stream and its segment (2 bytes each) and
+//! The chunks of a stream as one piece: their number (4 bytes); for each, ascending, its stream and its segment (2 bytes each) and
 //! where it ends (4 bytes); then their bytes.
 
 use crate::engine::block::{BlockId, ChunkId};
@@ -22,7 +22,7 @@ pub(super) fn to_bytes(mut chunks: Vec<(ChunkId, Vec<u8>)>) -> Result<Vec<u8>, S
     Ok(bytes)
 }
 
-/// A copy of one chunk: whoever keeps it does not keep the whole block.
+/// A copy of one chunk: whoever keeps it does not keep the whole stream.
 pub(in crate::bucket) fn chunk_of(piece: &[u8], block: BlockId, chunk: ChunkId) -> Result<Bytes, StorageError> {
     let missing = || StorageError::MissingChunk {
         block: block.0,

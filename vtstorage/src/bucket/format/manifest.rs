@@ -43,7 +43,7 @@ pub(in crate::bucket) struct Manifest {
 pub(in crate::bucket) struct ObjectEntry {
     pub(in crate::bucket) name: String,
     pub(in crate::bucket) blocks: Vec<BlockEntry>,
-    /// The end of the object: the headers of its blocks, and the pieces that follow here
+    /// The end of the object: the headers and lists of streams of its blocks, and the pieces that follow here
     pub(in crate::bucket) index: Piece,
     /// The pages of its traces, each with its first entry
     pub(in crate::bucket) traces: Vec<(u64, Piece)>,
@@ -54,11 +54,16 @@ pub(in crate::bucket) struct ObjectEntry {
 /// Where a block lies, and what rules it out for a query.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(in crate::bucket) struct BlockEntry {
+    /// All its streams
     pub(in crate::bucket) chunks: Piece,
     pub(in crate::bucket) names: Piece,
     pub(in crate::bucket) header: Piece,
+    /// The list of its streams
+    pub(in crate::bucket) streams: Piece,
     /// Those with rows in it, ascending, and how many each has
     pub(in crate::bucket) tenants: Vec<(TenantId, u32)>,
+    /// What each of them takes of its columns, as a disk weighs that for quotas
+    pub(in crate::bucket) tenant_bytes: Vec<u64>,
     traces: u32,
     column_bytes: u64,
     pooled_bytes: u64,
@@ -69,13 +74,15 @@ pub(in crate::bucket) struct BlockEntry {
 
 impl BlockEntry {
     /// Of a block that lies nowhere yet.
-    pub(super) fn new(summary: &BlockSummary) -> Self {
+    pub(super) fn new(summary: &BlockSummary, tenant_bytes: Vec<u64>) -> Self {
         let tenants = summary.tenants.iter().copied();
         Self {
             chunks: Piece::default(),
             names: Piece::default(),
             header: Piece::default(),
+            streams: Piece::default(),
             tenants: tenants.zip(summary.tenant_rows.iter().copied()).collect(),
+            tenant_bytes,
             traces: summary.traces,
             column_bytes: summary.bytes,
             pooled_bytes: summary.pooled_bytes,

@@ -4,7 +4,7 @@
 //! | Kind | Bytes |
 //! |---|---|
 //! | Manifest, record of a day | Four letters, the version (4 bytes), the fields by `postcard`, XXH3 of all before (8 bytes) |
-//! | Object | Four letters, the version; of each block its chunks and its names; the index: headers, pages of traces, all names |
+//! | Object | Four letters, the version; of each block its streams and its names; the index: headers and lists of streams, pages of traces, all names |
 //!
 //! Numbers are little-endian. An object does not say where its pieces lie: its manifest does, with their checksums.
 
@@ -12,6 +12,7 @@ mod chunks;
 mod manifest;
 mod names;
 mod object;
+mod streams;
 mod traces;
 
 pub use manifest::Run;
@@ -20,6 +21,7 @@ pub(super) use chunks::chunk_of;
 pub(super) use manifest::{BlockEntry, Manifest, ObjectEntry, day_from_bytes, day_to_bytes};
 pub(super) use names::Names;
 pub(super) use object::{Object, ObjectWriter};
+pub(super) use streams::Streams;
 pub(super) use traces::{blocks_in, entries_of, key_of};
 
 use crate::bucket::error::BucketError;
@@ -59,13 +61,18 @@ impl Piece {
         self.offset..self.offset.saturating_add(self.bytes)
     }
 
+    /// Where bytes lie in the object that are counted from its beginning.
+    pub(super) fn part(self, within: &Range<u64>) -> Range<u64> {
+        self.offset.saturating_add(within.start)..self.offset.saturating_add(within.end)
+    }
+
     /// What was read of the object `name`, if it is what was written.
     pub(super) fn checked(self, name: &str, read: Bytes) -> Result<Bytes, BucketError> {
         match read.len() as u64 == self.bytes && xxh3_64(&read) == self.checksum {
             true => Ok(read),
             false => Err(BucketError::damaged(
                 name,
-                format!("the bytes {:?} have the wrong checksum", self.range()),
+                format!("{} bytes of it have the wrong checksum", self.bytes),
             )),
         }
     }

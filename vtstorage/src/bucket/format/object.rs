@@ -1,6 +1,6 @@
 //! A whole object in memory: one that is being made, and one that was read back.
 
-use super::{BlockEntry, FORMAT, Names, ObjectEntry, Piece, chunk_of, chunks, entries_of, traces};
+use super::{BlockEntry, FORMAT, Names, ObjectEntry, Piece, Streams, chunk_of, entries_of, traces};
 use crate::bucket::error::BucketError;
 use crate::engine::block::{Block, BlockHeader, BlockId, BlockSummary, Caching, ChunkId, ChunkSource, EncodedBlock};
 use crate::engine::error::StorageError;
@@ -9,31 +9,47 @@ use std::sync::Arc;
 
 const KIND: [u8; 4] = *b"vtsp";
 
-/// An object is full with so many bytes: it is held in memory, and written anew for a single trace that is erased.
-const FULL_BYTES: usize = 64 << 20;
-/// Far fewer than entries of traces can number.
+/// An object is full with so many, too: far fewer than entries of traces can number.
 const FULL_BLOCKS: usize = 1_024;
 
 fn beginning() -> Vec<u8> {
     [KIND, FORMAT.to_le_bytes()].concat()
 }
 
-/// The chunks of one block.
-struct Held(Bytes);
+/// The streams of one block, by their places.
+struct Held(Streams, Vec<Bytes>);
 
 impl ChunkSource for Held {
     fn chunk(&self, _day: u32, block: BlockId, chunk: ChunkId, _caching: Caching) -> Result<Bytes, StorageError> {
-        chunk_of(&self.0, block, chunk)
+        let stream = self.0.place_of(chunk.stream).and_then(|place| self.1.get(place));
+        chunk_of(stream.map_or(&[], |stream| stream), block, chunk)
     }
 }
 
-fn held(day: u32, header: BlockHeader, chunks: Bytes) -> Block {
-    Block {
+/// It is cut into streams as a query does it, so that who reads it back finds what a query would.
+fn held(day: u32, header: BlockHeader, streams: Streams, chunks: &Bytes) -> Result<Block, StorageError> {
+    let cut = streams.cut("a block", &streams.places(), chunks);
+    let cut = cut.map_err(|error| StorageError::corrupt("list of streams", error.to_string()))?;
+    Ok(Block {
         id: BlockId::default(),
         day,
         header: Arc::new(header),
-        chunks: Arc::new(Held(chunks)),
+        chunks: Arc::new(Held(streams, cut)),
+    })
+}
+
+/// In the order of its header. The spans of one tenant may be a hundred times as large as those of another.
+fn bytes_by_tenant(block: &Block) -> Result<Vec<u64>, StorageError> {
+    let mut bytes = vec![0.0; block.header.tenants.len()];
+    if bytes.len() == 1 {
+        return Ok(vec![block.header.bytes]);
     }
+    for hour in block.rows(Caching::Skip).weights()?.hours {
+        if let Some(own) = bytes.get_mut(hour.tenant as usize) {
+            *own += hour.weight().bytes;
+        }
+    }
+    Ok(bytes.into_iter().map(|bytes| bytes.round() as u64).collect())
 }
 
 /// A block as objects have it.
@@ -42,6 +58,7 @@ pub(in crate::bucket) struct PackedBlock {
     chunks: Bytes,
     names: Bytes,
     header: Bytes,
+    streams: Bytes,
     /// Hashes of its traces, or what entries have of them
     traces: Vec<u64>,
 }
@@ -49,8 +66,8 @@ pub(in crate::bucket) struct PackedBlock {
 /// An object that is being made.
 pub(in crate::bucket) struct ObjectWriter {
     bytes: Vec<u8>,
-    /// With their headers
-    blocks: Vec<(BlockEntry, Bytes)>,
+    /// With their headers and their lists of streams
+    blocks: Vec<(BlockEntry, Bytes, Bytes)>,
     traces: Vec<u64>,
     names: Names,
 }
@@ -71,18 +88,20 @@ impl ObjectWriter {
         self.blocks.is_empty()
     }
 
-    pub(in crate::bucket) fn is_full(&self) -> bool {
-        self.bytes.len() >= FULL_BYTES || self.blocks.len() >= FULL_BLOCKS
+    pub(in crate::bucket) fn is_full(&self, bytes: usize) -> bool {
+        self.bytes.len() >= bytes || self.blocks.len() >= FULL_BLOCKS
     }
 
     pub(in crate::bucket) fn add(&mut self, block: EncodedBlock) -> Result<(), StorageError> {
-        let chunks = Bytes::from(chunks::to_bytes(block.chunks)?);
-        let open = held(block.day, block.header, chunks.clone());
+        let (streams, chunks) = Streams::pack(&block.header, block.chunks)?;
+        let list = streams.to_bytes()?;
+        let open = held(block.day, block.header, streams, &chunks)?;
         self.add_packed(PackedBlock {
-            entry: BlockEntry::new(&BlockSummary::of(&open.header)),
+            entry: BlockEntry::new(&BlockSummary::of(&open.header), bytes_by_tenant(&open)?),
             chunks,
             names: Names::of_block(&open, &block.catalogue)?.to_bytes()?.into(),
             header: open.header.to_bytes()?.into(),
+            streams: list.into(),
             traces: block.traces.iter().map(|(_, hash)| *hash).collect(),
         })
     }
@@ -92,7 +111,7 @@ impl ObjectWriter {
         let (mut entry, number) = (block.entry, self.blocks.len());
         entry.chunks = Piece::append(&mut self.bytes, &block.chunks);
         entry.names = Piece::append(&mut self.bytes, &block.names);
-        self.blocks.push((entry, block.header));
+        self.blocks.push((entry, block.header, block.streams));
         let entries = block.traces.iter().map(|hash| traces::entry(*hash, number));
         self.traces.extend(entries);
         self.names.add(Names::from_bytes(&block.names)?, |_| true);
@@ -103,8 +122,9 @@ impl ObjectWriter {
     pub(in crate::bucket) fn finish(mut self, name: String) -> Result<(ObjectEntry, Bytes), StorageError> {
         let (mut bytes, mut blocks, mut pages) = (self.bytes, Vec::new(), Vec::new());
         let index = bytes.len();
-        for (mut entry, header) in self.blocks {
+        for (mut entry, header, streams) in self.blocks {
             entry.header = Piece::append(&mut bytes, &header);
+            entry.streams = Piece::append(&mut bytes, &streams);
             blocks.push(entry);
         }
         self.traces.sort_unstable();
@@ -127,7 +147,11 @@ impl ObjectWriter {
 
 impl PackedBlock {
     pub(in crate::bucket) fn open(&self, day: u32) -> Result<Block, StorageError> {
-        Ok(held(day, BlockHeader::from_bytes(&self.header)?, self.chunks.clone()))
+        let (header, streams) = (
+            BlockHeader::from_bytes(&self.header)?,
+            Streams::from_bytes(&self.streams)?,
+        );
+        held(day, header, streams, &self.chunks)
     }
 
     /// What the index has of its traces, ascending.
@@ -156,6 +180,7 @@ impl Object {
                 chunks: cut(block.chunks)?,
                 names: cut(block.names)?,
                 header: cut(block.header)?,
+                streams: cut(block.streams)?,
                 traces: Vec::new(),
             });
         }

@@ -2,7 +2,7 @@
 
 use crate::bucket::config::BucketConfig;
 use crate::bucket::error::BucketError;
-use common::contract::QueryError;
+use common::contract::{BucketCost, CostMeter, QueryError};
 use common::ids::TenantId;
 use metrics::{describe_histogram, histogram};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,6 +31,11 @@ impl Tariff {
         }
     }
 
+    pub(super) fn without_limit(self) -> Self {
+        let max_requests = u64::MAX;
+        Self { max_requests, ..self }
+    }
+
     fn price(self, requests: u64) -> f64 {
         requests as f64 * self.price_per_million / 1e6
     }
@@ -41,16 +46,19 @@ impl Tariff {
 pub(super) struct Bill {
     tariff: Tariff,
     tenant: TenantId,
+    /// Of the whole query
+    meter: CostMeter,
     requests: AtomicU64,
     bytes: AtomicU64,
     has_failed: AtomicBool,
 }
 
 impl Bill {
-    pub(super) fn new(tariff: Tariff, tenant: TenantId) -> Self {
+    pub(super) fn new(tariff: Tariff, tenant: TenantId, meter: CostMeter) -> Self {
         Self {
             tariff,
             tenant,
+            meter,
             requests: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             has_failed: AtomicBool::new(false),
@@ -80,6 +88,8 @@ impl Bill {
         let counted = self.requests.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more);
         if counted.is_ok() {
             self.bytes.fetch_add(bytes, Ordering::Relaxed);
+            let (requests, price) = (1, self.tariff.price(1));
+            self.meter.add(BucketCost { requests, price });
         }
         counted.is_ok()
     }

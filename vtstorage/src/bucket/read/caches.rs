@@ -1,8 +1,8 @@
 //! What queries have read from the bucket, in memory and within a budget.
 
 use crate::bucket::copies::RunCopy;
-use crate::bucket::format::{BlockEntry, Manifest, Names, ObjectEntry, Piece, Run};
-use crate::engine::block::{BlockHeader, BlockId, ChunkId, PageCache};
+use crate::bucket::format::{Manifest, Names, ObjectEntry, Piece, Run};
+use crate::engine::block::{BlockHeader, BlockId, PageCache};
 use bytes::Bytes;
 use common::cluster::{Slot, SlotSet};
 use parking_lot::Mutex;
@@ -11,7 +11,7 @@ use quick_cache::sync::Cache;
 use std::collections::HashSet;
 use std::hash::Hash;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Blocks get their ids when their manifest is read: far above those of any store, and none twice.
 static NEXT_BLOCK: AtomicU64 = AtomicU64::new(1 << 63);
@@ -21,7 +21,7 @@ const ENTRY: u64 = 128;
 
 /// A manifest that was read.
 pub(super) struct OpenRun {
-    pub(super) slots: Arc<SlotSet>,
+    pub(super) slots: SlotSet,
     pub(super) objects: Vec<Arc<OpenObject>>,
 }
 
@@ -33,47 +33,43 @@ pub(super) struct OpenObject {
     /// Its place in its run
     number: usize,
     copy: RunCopy,
-    /// Whether the disk had a copy of its index when it was last asked
-    is_copied: AtomicBool,
-    /// Those of its run, and how many there are in all
-    slots: (Arc<SlotSet>, u16),
+    slots: Arc<RunSlots>,
+}
+
+struct RunSlots {
+    set: SlotSet,
+    /// The first and the last of them
+    ends: (Slot, Slot),
+    /// How many there are in all
+    count: u16,
 }
 
 impl OpenObject {
-    pub(super) fn blocks(&self) -> impl Iterator<Item = (BlockId, &BlockEntry)> {
-        (self.first.0..).map(BlockId).zip(&self.entry.blocks)
-    }
-
-    /// Whether traces with this hash are in its slots.
-    pub(super) fn may_have(&self, hash: u64) -> bool {
-        let (slots, count) = &self.slots;
-        slots.contains(Slot::of_hash(hash, *count))
-    }
-
-    /// Blocks, unless it had one before: each look-up of a trace asks this of all objects.
-    pub(super) fn has_copy(&self) -> bool {
-        let has = self.is_copied.load(Ordering::Relaxed) || self.copy.has(self.number);
-        self.is_copied.store(has, Ordering::Relaxed);
-        has
+    /// Those of some traces that are in its slots. They ascend by their hashes, as slots do.
+    pub(super) fn own<'a>(&'a self, traces: &'a [(u64, usize)]) -> impl Iterator<Item = (u64, usize)> + 'a {
+        let (slots, slot) = (&*self.slots, move |hash: u64| Slot::of_hash(hash, self.slots.count));
+        let first = traces.partition_point(|(hash, _)| slot(*hash) < slots.ends.0);
+        let from_first = traces.get(first..).unwrap_or_default().iter().copied();
+        let near = from_first.take_while(move |(hash, _)| slot(*hash) <= slots.ends.1);
+        near.filter(move |(hash, _)| slots.set.contains(slot(*hash)))
     }
 
     /// A piece of its index, if the disk has it. Blocks.
     pub(super) fn copied(&self, piece: Piece) -> Option<Bytes> {
-        let bytes = self.copy.piece(self.number, &self.entry, piece);
-        self.is_copied.store(bytes.is_some(), Ordering::Relaxed);
-        bytes
+        self.copy.piece(self.number, &self.entry, piece)
     }
 
     pub(super) fn key_of(&self, piece: Piece) -> Key {
-        Key::Piece(self.first, piece.offset)
+        Key::Piece(self.first, piece.offset, piece.bytes)
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Key {
-    /// By its object and its offset
-    Piece(BlockId, u64),
-    Chunk(BlockId, ChunkId),
+    /// By its object, its offset and its length
+    Piece(BlockId, u64, u64),
+    /// By its block and its place there
+    Stream(BlockId, usize),
 }
 
 #[derive(Clone)]
@@ -111,9 +107,9 @@ impl<K: Eq + Hash, V: Clone> Bounded<K, V> {
 pub(super) struct Caches {
     /// By the name of their manifest
     pub(super) runs: Bounded<String, Arc<OpenRun>>,
-    /// What requests gave: whole blocks and whole indexes
+    /// What requests gave: streams of blocks, and whole indexes
     pub(super) downloads: Bounded<Key, Bytes>,
-    /// Pages of traces, and chunks that are not kept decoded
+    /// Of indexes
     pub(super) pieces: Bounded<Key, Bytes>,
     pub(super) headers: Bounded<BlockId, Arc<BlockHeader>>,
     /// Of a tenant in some objects, by a hash of all that
@@ -128,11 +124,11 @@ impl Caches {
         let percent = |share: u64| bytes / 100 * share;
         Self {
             runs: Bounded::new(percent(12), 64 << 10),
-            downloads: Bounded::new(percent(38), 4 << 20),
-            pieces: Bounded::new(percent(10), 16 << 10),
-            headers: Bounded::new(percent(7), 32 << 10),
+            downloads: Bounded::new(percent(33), 256 << 10),
+            pieces: Bounded::new(percent(7), 8 << 10),
+            headers: Bounded::new(percent(5), 32 << 10),
             names: Bounded::new(percent(3), 1 << 20),
-            pages: PageCache::new(percent(30)),
+            pages: PageCache::new(percent(40)),
             seen: Mutex::default(),
         }
     }
@@ -150,7 +146,16 @@ impl Caches {
     /// Gives the blocks of a manifest their ids, and keeps it.
     pub(super) fn open(&self, name: String, manifest: Manifest, copy: &RunCopy) -> Arc<OpenRun> {
         let bytes = manifest.objects.iter().map(memory_of).sum();
-        let (day, slots, slot_count) = (manifest.day, Arc::new(manifest.slots), manifest.slot_count);
+        let (day, slots) = (manifest.day, manifest.slots);
+        let run_slots = Arc::new(RunSlots {
+            ends: slots
+                .iter()
+                .next()
+                .zip(slots.iter().last())
+                .unwrap_or((Slot(0), Slot(0))),
+            set: slots.clone(),
+            count: manifest.slot_count,
+        });
         let open = |(number, entry): (usize, ObjectEntry)| {
             Arc::new(OpenObject {
                 day,
@@ -158,8 +163,7 @@ impl Caches {
                 entry,
                 number,
                 copy: copy.clone(),
-                is_copied: AtomicBool::new(false),
-                slots: (slots.clone(), slot_count),
+                slots: run_slots.clone(),
             })
         };
         let objects = manifest.objects.into_iter().enumerate().map(open).collect();

@@ -3,17 +3,17 @@
 use super::bill::Bill;
 use super::caches::Caches;
 use crate::bucket::Bucket;
+use crate::bucket::client::AT_ONCE;
 use crate::bucket::error::BucketError;
 use crate::bucket::format::Run;
 use crate::engine::error::StorageError;
+use common::cluster::DayStock;
+use common::contract::CostMeter;
 use common::ids::TenantId;
 use futures::stream::{self, StreamExt as _};
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Runs whose indexes are fetched at a time.
-const FETCHING: usize = 8;
 
 impl Bucket {
     /// Takes all that this node has of other runs out of its memory and off its disk: its step of an erasure. It needs no bucket.
@@ -51,7 +51,7 @@ impl Bucket {
         let make_room = move || copies.remove_all_but(&runs).and_then(|()| copies.make_room_for(&runs));
         self.client.blocking(make_room).await??;
         let fetches: Vec<_> = own.iter().map(|run| self.clone().copy(run.clone())).collect();
-        let outcomes: Vec<_> = stream::iter(fetches).buffer_unordered(FETCHING).boxed().collect().await;
+        let outcomes: Vec<_> = stream::iter(fetches).buffer_unordered(AT_ONCE).boxed().collect().await;
         gauge!("vt_bucket_index_bytes").set(outcomes.iter().flatten().sum::<u64>() as f64);
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
     }
@@ -63,21 +63,23 @@ impl Bucket {
         fetched.map_err(|_| StorageError::Closed)?
     }
 
-    /// How many spans each tenant has in a run.
+    /// What each tenant has in a run.
     ///
     /// # Errors
     /// When its manifest cannot be read.
-    pub async fn tenants(&self, run: &Run) -> Result<BTreeMap<TenantId, u64>, BucketError> {
-        let bill = Arc::new(Bill::new(self.reader.tariff, TenantId::default()));
+    pub async fn tenants(&self, run: &Run) -> Result<BTreeMap<TenantId, DayStock>, BucketError> {
+        let bill = Bill::new(self.reader.tariff, TenantId::default(), CostMeter::default());
         let open = self
-            .open_runs(std::slice::from_ref(run), &self.reader.caches(), &bill)
+            .open_runs(std::slice::from_ref(run), &self.reader.caches(), &bill.into())
             .await?;
-        let mut spans = BTreeMap::new();
-        for object in open.iter().flat_map(|run| &run.objects) {
-            for (tenant, rows) in object.entry.blocks.iter().flat_map(|block| &block.tenants) {
-                *spans.entry(*tenant).or_default() += u64::from(*rows);
+        let mut all = BTreeMap::<TenantId, DayStock>::new();
+        let objects = open.iter().flat_map(|run| &run.objects);
+        for block in objects.flat_map(|object| &object.entry.blocks) {
+            for ((tenant, rows), bytes) in block.tenants.iter().zip(&block.tenant_bytes) {
+                let own = all.entry(*tenant).or_default();
+                (own.spans, own.bytes) = (own.spans + u64::from(*rows), own.bytes.saturating_add(*bytes));
             }
         }
-        Ok(spans)
+        Ok(all)
     }
 }

@@ -1,18 +1,28 @@
 //! Queries over days in the bucket. Their blocks join the store's own in one view, and `leaf` runs over it as ever.
 //!
-//! A request takes as long as some megabytes do, and only requests have a price. So a block is read whole, by one request, and
-//! while it is worked on the next ones are under way (`ahead`). What rules blocks out lies on the node's disk.
+//! Requests take long and have a price, so what rules blocks out lies on the node's disk, and many are under way at a time.
+//!
+//! | File | What it does |
+//! |---|---|
+//! | `visit`, `objects` | What `leaf` sees of the bucket in one query |
+//! | `columns`, `ahead` | Which columns of which blocks it asks for, and when |
+//! | `requests`, `bill` | Its requests, their limit and their price |
+//! | `caches`, `keep` | What a node keeps in memory and on its disk |
 
 mod ahead;
 mod bill;
 mod caches;
+mod columns;
 mod keep;
+mod objects;
+mod requests;
 mod visit;
 
 use super::client::AT_ONCE;
 use super::config::BucketConfig;
 use super::error::BucketError;
 use super::format::Run;
+use super::pace::Pace;
 use super::{Bucket, EPOCH};
 use crate::engine::store::{Engine, background};
 use crate::leaf::{Leaf, OlderDays};
@@ -23,13 +33,16 @@ use common::contract::{AnswerStream, QueryContext, QueryError};
 use common::query::{Answer, Plan, Shape};
 use common::schedule::WorkPool;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use objects::Objects;
 use parking_lot::Mutex;
+use requests::Requests;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::Semaphore;
 use visit::Visit;
 
-/// A look-up of so few traces runs on the store's own threads: most are of recent traces, and must not queue behind scans.
-const FEW_TRACES: usize = 4;
+/// A look-up of so few traces counts as a recent query: most are of traces that a search has just found.
+const FEW_TRACES: usize = 1_024;
 
 /// A plan over days in the bucket and later ones of the store.
 #[derive(Clone, Debug)]
@@ -42,14 +55,27 @@ pub struct Question {
     pub context: QueryContext,
 }
 
+impl Question {
+    /// Whether it is about days in the bucket, and so can wait. Others only look into indexes, mostly: they run on the store's own threads.
+    fn is_cold(&self) -> bool {
+        let days = self.plan.range.start.day()..=self.plan.range.end.day();
+        match &self.plan.shape {
+            Shape::TracesById(ids) => ids.len() > FEW_TRACES && !self.runs.is_empty(),
+            Shape::Catalogue(_) => false,
+            _ => self.runs.iter().any(|run| days.contains(&run.day)),
+        }
+    }
+}
+
 /// What the queries of a node share.
 pub(super) struct Reader {
     /// Replaced to forget everything: a query that still runs fills the old ones
     caches: Mutex<Arc<Caches>>,
     cache_bytes: u64,
     /// KiB that may be read ahead
-    ahead: Arc<Semaphore>,
-    /// Its threads can wait
+    room: Arc<Semaphore>,
+    pub(super) pace: Arc<Pace>,
+    /// Its threads go at that pace
     pool: Arc<WorkPool>,
     tariff: Tariff,
 }
@@ -59,11 +85,13 @@ impl Reader {
         let ahead = config.bucket_cache_size.bytes() / 4;
         let cache_bytes = config.bucket_cache_size.bytes() - ahead;
         let permits = u32::try_from(ahead >> 10).unwrap_or(u32::MAX);
+        let pace = Arc::<Pace>::default();
         Ok(Self {
             caches: Mutex::new(Arc::new(Caches::new(cache_bytes))),
             cache_bytes,
-            ahead: Arc::new(Semaphore::new(permits as usize)),
-            pool: Arc::new(WorkPool::on_all_cpus("vt-bucket").map_err(background::no_thread)?),
+            room: Arc::new(Semaphore::new(permits as usize)),
+            pool: Arc::new(WorkPool::restrained("vt-bucket", pace.clone()).map_err(background::no_thread)?),
+            pace,
             tariff: Tariff::new(config),
         })
     }
@@ -102,14 +130,80 @@ impl Bucket {
         Ok(stream::iter(names.map(Ok)).chain(local.and(older).start()?).boxed())
     }
 
+    /// A query of the store alone has begun: work on the bucket leaves it the CPUs.
+    pub fn note_recent_query(&self) {
+        self.reader.pace.note_recent_query(Instant::now());
+    }
+
+    /// The same bucket for queries that a job makes: they have no limit, and caches of their own that end with the job.
+    pub(super) fn apart(&self) -> Self {
+        let cache_bytes = self.reader.cache_bytes / 2;
+        let reader = Reader {
+            caches: Mutex::new(Arc::new(Caches::new(cache_bytes))),
+            cache_bytes,
+            room: self.reader.room.clone(),
+            pace: self.reader.pace.clone(),
+            pool: self.reader.pool.clone(),
+            tariff: self.reader.tariff.without_limit(),
+        };
+        Self {
+            reader: reader.into(),
+            ..self.clone()
+        }
+    }
+
     /// What `leaf` needs of the bucket; and the bucket's part of the answer, where the plan asks for names.
-    async fn older_days(
+    pub(super) async fn older_days(
         self,
         question: Question,
         slots: Option<SlotSet>,
     ) -> Result<(OlderDays, Option<Answer>), QueryError> {
-        let (plan, context, tenant) = (&question.plan, &question.context, question.plan.tenant);
-        let (caches, bill) = (self.reader.caches(), Arc::new(Bill::new(self.reader.tariff, tenant)));
+        let (plan, is_cold) = (&question.plan, question.is_cold());
+        let visit = self.visit(&question, slots).await?;
+        let mut older = OlderDays {
+            first_local_day: question.first_local_day,
+            blocks: Vec::new(),
+            index: Arc::new(visit.clone()),
+            pool: is_cold.then(|| self.reader.pool.clone()),
+        };
+        // With many traces, these look for their other spans in all blocks, and not in the index.
+        let reads_all = matches!(
+            plan.shape,
+            Shape::Summaries(_) | Shape::SpanGroups(_) | Shape::Calls | Shape::ServiceGraph(_)
+        );
+        match &plan.shape {
+            // The index gives their blocks.
+            Shape::TracesById(_) => {}
+            _ if question.runs.is_empty() => {}
+            Shape::Catalogue(what) => {
+                let names = match visit.known_names() {
+                    Some(names) => names,
+                    None => {
+                        (self
+                            .reader
+                            .pool
+                            .done(plan.tenant, &question.context, move || visit.names()))
+                        .await??
+                    }
+                };
+                return Ok((older, Some(names.answer(plan.tenant, what))));
+            }
+            _ if is_cold || reads_all => {
+                let range = plan.range;
+                older.blocks = self.client.blocking(move || visit.blocks(range, reads_all)).await?;
+            }
+            _ => {}
+        }
+        Ok((older, None))
+    }
+
+    async fn visit(&self, question: &Question, slots: Option<SlotSet>) -> Result<Arc<Visit>, QueryError> {
+        let (plan, context, caches) = (&question.plan, &question.context, self.reader.caches());
+        let cold = question.is_cold().then(|| self.reader.pace.begin());
+        if cold.is_none() {
+            self.note_recent_query();
+        }
+        let bill = Arc::new(Bill::new(self.reader.tariff, plan.tenant, context.cost().clone()));
         let opened = tokio::time::timeout(context.remaining(), self.open_runs(&question.runs, &caches, &bill)).await;
         let opened = opened.map_err(|_| QueryError::DeadlineExceeded(context.timeout()))?;
         let mut runs = opened.map_err(|error| bill.failed(error))?;
@@ -117,35 +211,14 @@ impl Bucket {
         if let Some(slots) = slots.filter(|_| !matches!(plan.shape, Shape::Catalogue(_))) {
             runs.retain(|run| !run.slots.intersection(&slots).is_empty());
         }
-        let is_light = runs.is_empty() || matches!(&plan.shape, Shape::TracesById(ids) if ids.len() <= FEW_TRACES);
-        let visit = Arc::new(Visit::new(&self, caches, bill, &runs, &question, !is_light));
-        let mut older = OlderDays {
-            first_local_day: question.first_local_day,
-            blocks: Vec::new(),
-            index: Arc::new(visit.clone()),
-            pool: (!is_light).then(|| self.reader.pool.clone()),
+        let requests = Requests {
+            client: self.client.clone(),
+            caches,
+            bill,
+            context: context.clone(),
+            sizes: self.sizes,
         };
-        match &plan.shape {
-            _ if runs.is_empty() => {}
-            // The index gives their blocks.
-            Shape::TracesById(_) => {}
-            Shape::Catalogue(what) => {
-                let what = what.clone();
-                let answer = move || visit.names().map(|names| names.answer(tenant, &what));
-                let names = self.reader.pool.done(tenant, context, answer).await??;
-                older.pool = None;
-                return Ok((older, Some(names)));
-            }
-            _ => {
-                let range = plan.range;
-                older.blocks = self
-                    .reader
-                    .pool
-                    .done(tenant, context, move || visit.blocks(range))
-                    .await?;
-            }
-        }
-        Ok((older, None))
+        Ok(Visit::new(&self.reader, requests, Objects::new(&runs, plan), cold))
     }
 
     async fn open_runs(

@@ -2,9 +2,12 @@
 //! credentials it would ask the machine's cloud for some.
 
 use super::flags::{config, refusal};
+use super::runs::run_of_objects;
 use super::server::{self, Fault, Server};
 use super::*;
-use common::query::{CatalogueQuery, Column, Filter, Order, Predicate, Shape, TextMatch};
+use common::query::{
+    CatalogueQuery, Column, Filter, Order, Predicate, Projection, RowOrder, RowsQuery, Shape, TextMatch,
+};
 
 const S3_KEYS: &[(&str, &str)] = &[("AWS_ACCESS_KEY_ID", "made-up\n"), ("AWS_SECRET_ACCESS_KEY", "made up")];
 
@@ -16,7 +19,8 @@ struct Cloud {
 
 impl Cloud {
     async fn new(url: &str, secrets: &[(&str, &str)]) -> Self {
-        let (world, (server, address)) = (World::new(), server::start().await);
+        let world = World::new();
+        let (server, address) = server::start(world.path("bucket")).await;
         std::fs::create_dir_all(world.path("secrets/..data")).unwrap();
         for (name, value) in secrets {
             std::fs::write(world.path("secrets").join(name), value).unwrap();
@@ -108,10 +112,57 @@ async fn ninety_days_take_few_requests() {
     );
     assert!(cloud.requests() <= 50);
 
-    // A node without copies of the indexes gives the same answer.
+    // A node without copies of the indexes gives the same answer, by a manifest and an index of each day.
     let bucket = cloud.open(&[]);
     bucket.keep(&runs, &[]).await.unwrap();
-    assert_eq!(world.count(&bucket, &runs, by_id(450)).await.unwrap(), 4);
+    cloud.requests();
+    for (trace, requests) in [(450, 2 * 90 + 1), (460, 1)] {
+        assert_eq!(world.count(&bucket, &runs, by_id(trace)).await.unwrap(), 4);
+        assert_eq!(cloud.requests(), requests);
+    }
+}
+
+#[tokio::test]
+async fn a_scan_reads_the_columns_that_it_uses_and_the_next_one_nothing() {
+    const BLOCKS: u64 = 24;
+    const ROWS: u64 = 600;
+    let cloud = Cloud::s3().await;
+    let open = || Bucket {
+        sizes: Sizes {
+            gap: 1 << 10,
+            whole_ahead: 0,
+            ..Sizes::default()
+        },
+        ..cloud.open(&[])
+    };
+    let (bucket, world) = (open(), &cloud.world);
+    let runs = [run_of_objects(&bucket, 2, BLOCKS / 2, ROWS).await];
+    bucket.keep(&runs, &runs).await.unwrap();
+    let bytes_read = || std::mem::take(&mut cloud.server.lock().bytes_read) as u64;
+    let column = |key: &str| Plan {
+        shape: Shape::Rows(RowsQuery {
+            projection: Projection::Columns(vec![Column::span(key)]),
+            order: RowOrder::Any,
+            limit: None,
+        }),
+        ..all_spans()
+    };
+    let (spans, mut read) = ((BLOCKS * ROWS) as usize, Vec::new());
+    bytes_read();
+    for plan in [column("number"), column("number"), all_spans(), all_spans()] {
+        assert_eq!(world.count(&bucket, &runs, plan).await.unwrap(), spans);
+        read.push(bytes_read());
+    }
+    // Each thread of a large machine begins with a whole block.
+    let whole = std::thread::available_parallelism().unwrap().get() as u64;
+    assert!(
+        read[0] < runs[0].bytes * (BLOCKS / 2 + whole) / BLOCKS,
+        "{read:?} of {runs:?}"
+    );
+    assert!(read[1] == 0 && read[3] == 0, "{read:?}");
+
+    // A search that finds its trace late needs other columns of that block, and then all of them.
+    assert_eq!(world.count(&open(), &runs, search("77")).await.unwrap(), 1);
 }
 
 #[tokio::test]
@@ -144,7 +195,7 @@ async fn a_bucket_that_fails_gives_errors_and_then_answers_again() {
     assert!(unwritten.unwrap_err().to_string().contains("--bucket.timeout"));
     cloud.server.lock().fault = Fault::Busy(1);
     assert_eq!(world.count(&patient, &runs, all_spans()).await.unwrap(), 80);
-    cloud.server.lock().objects.clear();
+    world.files("bucket").iter().try_for_each(std::fs::remove_file).unwrap();
     let lost = world.count(&cloud.open(&[]), &runs, all_spans()).await.unwrap_err();
     assert!(lost.to_string().contains("has no object"), "{lost}");
 }
@@ -154,15 +205,15 @@ async fn days_in_s3_are_settled_adopted_and_deleted_under_the_prefix() {
     let cloud = Cloud::s3().await;
     let (runs, bucket) = (cloud.days(2).await, cloud.open(&["--bucket.region=north-7"]));
     cloud.world.write(&bucket, TODAY, 1).await;
-    assert_eq!(bucket.settle(&writer(1), TODAY, &runs[..1]).await.unwrap(), 2);
+    assert_eq!(bucket.settle(&writer(1), TODAY, &runs[..1], &[]).await.unwrap(), 2);
     assert_eq!(bucket.owners().await.unwrap(), [OWNER]);
     assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY - 1, TODAY]);
     assert_eq!(bucket.adopt(OWNER).await.unwrap()[0].0, runs[0]);
     assert_eq!(bucket.note("note").await.unwrap(), None);
-    bucket.delete_day(OWNER, TODAY).await.unwrap();
+    bucket.delete_day(&writer(9), TODAY).await.unwrap();
     let served = cloud.server.lock();
-    let manifest = format!("traces/of/vt/{}", runs[1].manifest);
-    assert!(served.objects.len() == 2 && served.objects.contains_key(&manifest));
+    let manifest = format!("of/vt/{}", runs[1].manifest);
+    assert!(served.names().len() == 2 && served.names().contains(&manifest));
     assert!(served.authorization.contains("Credential=made-up/") && served.authorization.contains("/north-7/s3/"));
 }
 
@@ -181,10 +232,7 @@ async fn gcs_and_azure_are_written_and_read() {
         let runs = cloud.days(1).await;
         assert_eq!(cloud.world.count(&cloud.open(&[]), &runs, by_id(3)).await.unwrap(), 4);
         let served = cloud.server.lock();
-        assert!(
-            served.objects.contains_key(&format!("traces/{}", runs[0].manifest)),
-            "{url}"
-        );
+        assert!(served.names().contains(&runs[0].manifest), "{url}");
         assert_eq!(
             served.authorization.starts_with("SharedKey madeup:"),
             url.starts_with("az")

@@ -20,20 +20,20 @@ async fn settling_deletes_earlier_attempts_and_nothing_else() {
     }
     assert!(bucket.adopt(OWNER).await.unwrap().is_empty(), "attempts are no day");
 
-    assert_eq!(bucket.settle(&writer(2), TODAY, &settled).await.unwrap(), 2);
-    assert_eq!(bucket.settle(&writer(2), TODAY, &settled).await.unwrap(), 0);
+    assert_eq!(bucket.settle(&writer(2), TODAY, &settled, &[]).await.unwrap(), 2);
+    assert_eq!(bucket.settle(&writer(2), TODAY, &settled, &[]).await.unwrap(), 0);
     assert!(!killed.exists() && foreign.exists());
     let all = SlotSet::all(SLOTS);
     assert_eq!(bucket.adopt(OWNER).await.unwrap(), [(settled[0].clone(), all.clone())]);
 
-    assert_eq!(bucket.settle(&writer(3), TODAY, &later).await.unwrap(), 3);
+    assert_eq!(bucket.settle(&writer(3), TODAY, &later, &[]).await.unwrap(), 3);
     // Who has not heard of that finds its run gone, and deletes nothing.
-    let stale = bucket.settle(&writer(3), TODAY, &settled).await;
+    let stale = bucket.settle(&writer(3), TODAY, &settled, &[]).await;
     assert!(matches!(stale, Err(BucketError::Missing(_))));
     assert_eq!(bucket.adopt(OWNER).await.unwrap(), [(later[0].clone(), all)]);
     assert_eq!(world.count(&bucket, &later, all_spans()).await.unwrap(), 8);
 
-    bucket.delete_day(OWNER, TODAY).await.unwrap();
+    bucket.delete_day(&writer(9), TODAY).await.unwrap();
     assert_eq!(world.files("bucket"), [foreign]);
 }
 
@@ -56,16 +56,17 @@ async fn only_the_day_of_the_owner_is_deleted() {
         );
     }
     for no_owner in ["", "..", "cluster/.."] {
+        let (owner, generation) = (no_owner.into(), 9);
         assert!(matches!(
-            bucket.delete_day(no_owner, TODAY).await,
+            bucket.delete_day(&Writer { owner, generation }, TODAY).await,
             Err(BucketError::Config(_))
         ));
     }
-    bucket.delete_day(OWNER, TODAY - 1).await.unwrap();
+    bucket.delete_day(&writer(9), TODAY - 1).await.unwrap();
     assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY]);
     assert_eq!(bucket.owners().await.unwrap(), [OWNER, &other.owner]);
     // An owner with a longer name has lost nothing, and its runs can be a day of this one.
-    bucket.settle(&writer(1), TODAY, &runs[1..]).await.unwrap();
-    bucket.delete_day(OWNER, TODAY).await.unwrap();
+    bucket.settle(&writer(1), TODAY, &runs[1..], &[]).await.unwrap();
+    bucket.delete_day(&writer(9), TODAY).await.unwrap();
     assert_eq!(world.count(&bucket, &runs, all_spans()).await.unwrap(), 16);
 }

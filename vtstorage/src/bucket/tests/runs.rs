@@ -13,6 +13,11 @@ use common::erasure::{ErasureList, Holder, ListedSpan, Target};
 use common::query::{AttrLevel, CatalogueQuery};
 use std::collections::BTreeMap;
 
+async fn spans_by_tenant(bucket: &Bucket, run: &Run) -> BTreeMap<TenantId, u64> {
+    let tenants = bucket.tenants(run).await.unwrap().into_iter();
+    tenants.map(|(tenant, stock)| (tenant, stock.spans)).collect()
+}
+
 #[tokio::test]
 async fn runs_have_the_digests_of_their_slots_and_a_node_reads_its_own() {
     let world = World::new();
@@ -133,7 +138,7 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
         .await
         .unwrap()
         .unwrap()];
-    bucket.settle(&writer(2), TODAY, &new).await.unwrap();
+    bucket.settle(&writer(2), TODAY, &new, &[]).await.unwrap();
     bucket.forget_all_but(&new).await.unwrap();
     assert!(world.files("indexes").is_empty());
     assert_eq!(world.count(&bucket, &new, by_id(10)).await.unwrap(), 0);
@@ -143,7 +148,7 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
     );
     let spans = BTreeMap::from([(TenantId(0), 40), (TenantId(5), 8)]);
     assert_eq!(
-        bucket.tenants(&new[0]).await.unwrap(),
+        spans_by_tenant(&bucket, &new[0]).await,
         spans,
         "the other tenant's trace stays"
     );
@@ -161,7 +166,10 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(bucket.tenants(&rest).await.unwrap(), BTreeMap::from([(TenantId(5), 8)]));
+    assert_eq!(
+        spans_by_tenant(&bucket, &rest).await,
+        BTreeMap::from([(TenantId(5), 8)])
+    );
     let of_rest = bucket.digest(&rest, Arc::default(), |_| true).await.unwrap();
     let of_other = bucket.digest(&old[0], Arc::default(), |_| true).await;
     assert!(matches!(of_other, Err(BucketError::Missing(_))));
@@ -169,19 +177,16 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
     assert_eq!(of_kept.await.unwrap(), of_rest);
 }
 
-/// A run of two objects of three blocks each, whose indexes have two pages. Each trace is one span, numbered from 0.
-async fn run_of_two_objects(bucket: &Bucket, per_object: u64) -> Run {
-    let options = BlockOptions {
-        max_rows: per_object.div_ceil(3) as u32,
-        ..BlockOptions::default()
-    };
+/// A run of some objects with as many blocks each. Each trace is one span, numbered from 0.
+pub(super) async fn run_of_objects(bucket: &Bucket, objects: u64, blocks: u64, rows: u64) -> Run {
     let run = bucket.work(move |work| {
         let mut upload = Upload::new(work, writer(1), TODAY);
-        for first in [0, per_object] {
-            let otlp = message("shop", spans(first, per_object, 1));
-            let batch = SpanBatch::decode(TenantId(0), EPOCH, otlp, DecodeLimits::default())?;
-            for block in encode(&[batch.into()], &options)? {
-                upload.object.add(block)?;
+        for object in 0..objects {
+            for block in object * blocks..(object + 1) * blocks {
+                let otlp = message("shop", spans(block * rows, rows, 1));
+                let batch = SpanBatch::decode(TenantId(0), EPOCH, otlp, DecodeLimits::default())?;
+                let mut encoded = encode(&[batch.into()], &BlockOptions::default())?.into_iter();
+                encoded.try_for_each(|block| upload.object.add(block))?;
             }
             upload.end_object()?;
         }
@@ -191,10 +196,38 @@ async fn run_of_two_objects(bucket: &Bucket, per_object: u64) -> Run {
 }
 
 #[tokio::test]
+async fn a_day_is_cut_into_objects_and_traces_across_them_are_whole() {
+    let world = World::new();
+    for first in (0..6).map(|block| block * 30) {
+        world.store(TenantId(0), "shop", spans_on(TODAY, first, 30)).await;
+        world.engine.force_flush().await.unwrap();
+    }
+    let sizes = Sizes {
+        object: 4 << 10,
+        block_rows: 30,
+        ..Sizes::default()
+    };
+    let bucket = Bucket {
+        sizes,
+        ..world.folder()
+    };
+    let runs = [world.write(&bucket, TODAY, 1).await];
+    let objects = bucket.client.manifest(&runs[0]).await.unwrap().objects;
+    assert!(objects.len() > 1, "{objects:?}");
+    let local = Leaf(&world.engine).digest(Extent::all(SLOTS)).await.unwrap();
+    assert_eq!(bucket.digest(&runs[0], Arc::default(), |_| true).await.unwrap(), local);
+    for trace in 0..180 / PER_TRACE {
+        assert_eq!(world.count(&bucket, &runs, by_id(trace)).await.unwrap(), 4, "{trace}");
+    }
+    assert_eq!(bucket.settle(&writer(1), TODAY, &runs, &[]).await.unwrap(), 0);
+    assert_eq!(world.count(&bucket, &runs, all_spans()).await.unwrap(), 180);
+}
+
+#[tokio::test]
 async fn only_the_objects_that_an_erasure_touches_are_replaced() {
     let world = World::new();
     let bucket = world.folder();
-    let old = run_of_two_objects(&bucket, 1_200).await;
+    let old = run_of_objects(&bucket, 2, 3, 400).await;
     let removal = Removal {
         lists: vec![ErasureList::of_traces(TenantId(0), [trace_id(2_000)]).into()],
         tenants: Vec::new(),
@@ -204,7 +237,7 @@ async fn only_the_objects_that_an_erasure_touches_are_replaced() {
     let after = bucket.client.manifest(&new[0]).await.unwrap().objects;
     assert_eq!(before[0], after[0]);
     assert_eq!((after[1].blocks.len(), after[1].traces.len()), (3, 2));
-    assert_eq!(bucket.settle(&writer(2), TODAY, &new).await.unwrap(), 2);
+    assert_eq!(bucket.settle(&writer(2), TODAY, &new, &[]).await.unwrap(), 2);
 
     let all = Plan::traces_by_id(TenantId(0), (0..2_400).map(trace_id).collect());
     assert_eq!(world.count(&bucket, &new, all).await.unwrap(), 2_399);
@@ -251,7 +284,7 @@ async fn a_day_of_format_1_is_read_and_its_records_are_written_the_same() {
     world.store(TenantId(5), "cart", spans_on(TODAY, 0, 2)).await;
     let bucket = world.folder();
     let run = world.write(&bucket, TODAY, 7).await;
-    bucket.settle(&writer(7), TODAY, &[run]).await.unwrap();
+    bucket.settle(&writer(7), TODAY, &[run], &[]).await.unwrap();
     // In the place of each file the one of its kind that was released.
     for file in world.files("bucket") {
         let kind = format!("{} 1", file.extension().unwrap().display());

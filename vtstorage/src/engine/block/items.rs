@@ -5,6 +5,8 @@ use super::header::{BlockHeader, ColumnData, ColumnMeta, Field, TableMeta};
 use crate::engine::codec::texts::TextEncoding;
 use crate::engine::codec::{IntStream, Segments, TextStream};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The tables of a block.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -152,6 +154,24 @@ pub(super) fn column_bytes(header: &BlockHeader) -> u64 {
         .as_ref()
         .map_or(0, |pool| pool.pieces.segments.header_bytes());
     header.bytes + (of_pool + items(header).iter().map(Item::header_bytes).sum::<usize>()) as u64
+}
+
+/// By the number of each stream, a hash of what it holds: streams have other numbers in other blocks. Those of an attribute have the same.
+pub fn columns_of_streams(header: &BlockHeader) -> HashMap<u16, u32> {
+    let hash = |what: String| xxh3_64(what.as_bytes()) as u32;
+    let (mut columns, mut counts) = (HashMap::new(), HashMap::new());
+    for item in items(header) {
+        let (level, name) = item.purpose.name(header);
+        for segments in item.streams {
+            let count: &mut u32 = counts.entry(name).or_default();
+            *count += u32::from(level.is_none());
+            let what = level.map_or_else(|| format!("{name} {count}"), |level| format!("{level} {name}"));
+            columns.insert(segments.stream, hash(what));
+        }
+    }
+    let pool = header.pool.iter().map(|pool| pool.pieces.segments.stream);
+    columns.extend(pool.map(|stream| (stream, hash("(pool)".to_owned()))));
+    columns
 }
 
 /// The items of a block. Records of weights go by their order.

@@ -24,7 +24,7 @@ mod weights;
 mod write;
 
 pub use header::BlockHeader;
-pub use items::Purpose;
+pub use items::{Purpose, columns_of_streams};
 pub use pages::cache::PageCache;
 pub use read::{BlockRows, Parents};
 pub use slot_rows::KeptRows;
@@ -36,6 +36,7 @@ use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use bytes::Bytes;
 use common::ids::{Epoch, TenantId};
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -99,6 +100,25 @@ pub trait ChunkSource: Send + Sync + 'static {
     /// Where decoded pages are kept, if anywhere. Block ids must be unique in it.
     fn pages(&self) -> Option<&PageCache> {
         None
+    }
+}
+
+/// The chunks of one block that is not stored.
+pub(crate) struct MemoryChunks(HashMap<ChunkId, Bytes>);
+
+impl MemoryChunks {
+    pub(crate) fn new(chunks: Vec<(ChunkId, Vec<u8>)>) -> Self {
+        Self(chunks.into_iter().map(|(id, bytes)| (id, bytes.into())).collect())
+    }
+}
+
+impl ChunkSource for MemoryChunks {
+    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
+        let missing = || StorageError::MissingChunk {
+            block: block.0,
+            chunk: chunk.to_string(),
+        };
+        self.0.get(&chunk).cloned().ok_or_else(missing)
     }
 }
 

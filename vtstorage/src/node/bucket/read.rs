@@ -1,20 +1,25 @@
 //! Queries over the disk and the bucket. A plan is not split: the node that is asked for the newest epoch of a slot reads that slot's days
 //! in the bucket in the same view as its own. So traces over midnight are whole, and select nodes know nothing of buckets.
 
-use super::{NodeBucket, runs_within};
+use super::{NodeBucket, runs_seen, runs_within};
 use crate::bucket::{self, Question, Run};
 use crate::leaf::Leaf;
+use crate::node::SLOTS;
 use async_trait::async_trait;
-use common::cluster::{BucketDays, ClusterState, Extent, ExtentRange, NodeAnswers, NodePart};
+use common::cluster::{BucketDays, ClusterState, Extent, ExtentRange, NodeAnswers, NodePart, Slot, SlotSet};
 use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
 use common::ids::Epoch;
 use common::query::{Plan, Shape};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How often a query begins, while days leave the disk or are written anew under it.
 const ATTEMPTS: usize = 3;
+
+/// For how long a start waits for indexes.
+const FETCHING: Duration = Duration::from_secs(3);
 
 /// One plan.
 struct AskedPlan {
@@ -22,6 +27,20 @@ struct AskedPlan {
     /// `None` in a store that is alone
     extent: Option<Extent>,
     context: QueryContext,
+}
+
+impl AskedPlan {
+    /// The slots that it reads of the bucket; `None` for all.
+    fn slots(&self) -> Option<SlotSet> {
+        let asked = self.extent.as_ref().map(|extent| extent.slots_at(bucket::EPOCH));
+        let Shape::TracesById(ids) = &self.plan.shape else {
+            return asked;
+        };
+        // Large days have many runs, of which a trace is in one.
+        let count = self.extent.as_ref().map_or(SLOTS, |extent| extent.slots);
+        let is_asked = |slot: &Slot| asked.as_ref().is_none_or(|asked| asked.contains(*slot));
+        Some(ids.iter().map(|id| Slot::of(*id, count)).filter(is_asked).collect())
+    }
 }
 
 /// What of the days in the bucket a plan sees.
@@ -57,6 +76,16 @@ impl NodeBucket {
         self.engine.bucket_days().home.is_some()
             || self.ledger.state().is_some_and(|state| state.bucket.home.is_some())
             || self.ledger.has_heritage()
+    }
+
+    /// For a store that is alone, before it answers queries: fetches the indexes that its disk has lost, or begins to. Without them each
+    /// query would ask the bucket for all of them.
+    pub async fn fetch_indexes(&self) {
+        let runs = runs_within(&self.engine.bucket_days(), |_| true, None);
+        if let Some(bucket) = self.bucket.as_ref().filter(|_| !runs.is_empty()) {
+            // What is left is fetched later, and a failure is told then.
+            let _ = tokio::time::timeout(FETCHING, bucket.keep(&runs, &runs)).await;
+        }
     }
 
     /// As [`Leaf::query_within`]. What it sees of the store is fixed when it returns.
@@ -116,7 +145,12 @@ impl NodeBucket {
         Ok((days, first_local_day))
     }
 
-    async fn answer_by(&self, asked: &AskedPlan, days: &BucketDays, first_local: u32) -> Result<NodeAnswers, QueryError> {
+    async fn answer_by(
+        &self,
+        asked: &AskedPlan,
+        days: &BucketDays,
+        first_local: u32,
+    ) -> Result<NodeAnswers, QueryError> {
         let runs = self.runs_for(asked, days, first_local);
         if runs.is_empty() {
             return self.of_disk(asked, first_local).await;
@@ -163,13 +197,17 @@ impl NodeBucket {
             BucketSight::InRange => plan.range.overlaps(day_range(day).0, day_range(day).1),
             BucketSight::Nothing => false,
         };
-        let slots = asked.extent.as_ref().map(|extent| extent.slots_at(bucket::EPOCH));
         let is_read = |day| day < first_local && is_wanted(day) && is_seen(day);
-        runs_within(days, is_read, slots.as_ref())
+        // What is to be erased is looked for in the whole edition, which an undo would bring back.
+        let keeping = (!is_for_erasure).then(|| self.engine.keeping());
+        runs_seen(days, keeping.as_deref(), is_read, asked.slots().as_ref())
     }
 
     /// Without the copies of days that are read from the bucket, here or on another node.
     async fn of_disk(&self, asked: &AskedPlan, first_local: u32) -> Result<NodeAnswers, QueryError> {
+        if let Some(bucket) = &self.bucket {
+            bucket.note_recent_query();
+        }
         let (mut plan, context) = (asked.plan.clone(), asked.context.part());
         if !matches!(plan.shape, Shape::Usage(_) | Shape::TracesById(_)) {
             plan.range = TimeRange::new(plan.range.start.max(day_range(first_local).0), plan.range.end);
@@ -181,7 +219,12 @@ impl NodeBucket {
     }
 
     /// Returns with the first part: most answers have no other, and until then one without the bucket can take their place.
-    async fn of_both(&self, asked: &AskedPlan, runs: Vec<Run>, first_local_day: u32) -> Result<NodeAnswers, QueryError> {
+    async fn of_both(
+        &self,
+        asked: &AskedPlan,
+        runs: Vec<Run>,
+        first_local_day: u32,
+    ) -> Result<NodeAnswers, QueryError> {
         let why = "some of the days are in the bucket, and a storage node has no --bucket.url";
         let bucket = self
             .bucket
