@@ -3,7 +3,7 @@
 use crate::SelectConfig;
 use crate::erase::{self, EraseApi, Erasers};
 use crate::export;
-use crate::http::{count_bodies, mark_estimated};
+use crate::http::{count_bodies, mark_estimated, tell_price};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
@@ -190,10 +190,11 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     answering(router, &runner).merge(operators)
 }
 
-/// Counts requests and the memory of their bodies, marks estimates, and compresses answers where the client asks for it.
+/// Counts requests and the memory of their bodies, marks estimates, tells prices, and compresses answers where the client asks for it.
 fn answering(router: Router, runner: &QueryRunner) -> Router {
     router
         .layer(from_fn(mark_estimated))
+        .layer(from_fn(tell_price))
         .layer(from_fn_with_state(runner.body_memory().clone(), count_bodies))
         .layer(from_fn(count_requests))
         .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))
