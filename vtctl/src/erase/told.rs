@@ -30,6 +30,7 @@ pub(super) struct Counted {
     examples: Vec<String>,
     away: Vec<String>,
     snapshots: Vec<Snapshot>,
+    bucket: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -103,6 +104,13 @@ impl Display for Counted {
             writeln!(
                 f,
                 "{node} is away: it erases when it is back, before it answers queries."
+            )?;
+        }
+        if let Some(bucket) = &self.bucket {
+            writeln!(
+                f,
+                "Some of it is in the bucket {bucket}. Its objects there are written anew, and the old ones deleted. If the bucket has \
+                 versioning, soft delete, object lock or replication, it keeps the old ones: vt cannot see that."
             )?;
         }
         write_snapshots(f, &self.snapshots)

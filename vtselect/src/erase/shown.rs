@@ -42,6 +42,9 @@ pub(super) struct Counted {
     list: String,
     away: Vec<String>,
     snapshots: Vec<Snapshot>,
+    /// Its address, if some of the days are there: it may keep what is deleted
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bucket: Option<String>,
 }
 
 /// The audit record of an order, and how far each node is.
@@ -112,6 +115,14 @@ fn snapshots(stores: &Stores, until: impl Fn(&Node) -> u64) -> Vec<Snapshot> {
     all
 }
 
+/// The bucket that some of these days have gone to.
+fn bucket(stores: &Stores, days: &BTreeSet<u32>) -> Option<String> {
+    let (oldest, reports) = (days.first()?, stores.0.iter().filter_map(Node::report));
+    let mut buckets = reports.filter_map(|report| report.bucket.as_ref());
+    let (url, _) = buckets.find(|(_, first_unmoved)| oldest < first_unmoved)?;
+    Some(url.clone())
+}
+
 impl Counted {
     pub(super) fn new(selection: &Selection, list: ListText, stores: &Stores) -> Self {
         let counts = [list.entries as u64, selection.traces, selection.spans];
@@ -123,6 +134,7 @@ impl Counted {
             list: list.sha256,
             away: away.map(|node| node.name.clone()).collect(),
             snapshots: snapshots(stores, |_| u64::MAX),
+            bucket: bucket(stores, &selection.days),
         }
     }
 }

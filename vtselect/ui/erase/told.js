@@ -25,6 +25,12 @@ export function question(found, key) {
     make('p', { class: 'row' }, 'Among them:', found.examples.map(example)),
     found.away.length > 0 &&
       make('p', { class: 'warning' }, `Away: ${found.away.join(', ')}. A node erases when it is back, before it answers anybody.`),
+    found.bucket !== undefined &&
+      make(
+        'p',
+        { class: 'warning' },
+        `Some of it is in the bucket ${found.bucket}. With versioning, soft delete, object lock or replication, the bucket keeps what vt deletes.`,
+      ),
     snapshots(found),
   ];
 }

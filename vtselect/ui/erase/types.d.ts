@@ -35,6 +35,8 @@ export interface Counted extends Numbers {
   /** A hash of what was found */
   list: string;
   away: string[];
+  /** Its address, if some of the days are there */
+  bucket?: string;
 }
 
 export interface Erasure extends Numbers {

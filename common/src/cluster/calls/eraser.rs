@@ -44,6 +44,9 @@ pub struct ErasureReport {
     pub progress: BTreeMap<ErasureId, ErasureProgress>,
     /// Its snapshots, with when each was made, in milliseconds since 1970
     pub snapshots: BTreeMap<String, u64>,
+    /// The address of the bucket that old days go to, and the first day that has not begun to
+    #[serde(default)]
+    pub bucket: Option<(String, u32)>,
 }
 
 /// A store that erases. [`WriteError::Invalid`] says that something is refused, and would be by any other node.

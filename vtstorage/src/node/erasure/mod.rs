@@ -111,7 +111,10 @@ impl Eraser for NodeEraser {
                 self.add_bucket(erasure, progress);
             }
         }
+        let days = self.engine.bucket_days();
+        let first_unmoved = days.moving().map_or(days.moved_before, |moving| moving.day + 1);
         Ok(ErasureReport {
+            bucket: days.home.as_ref().map(|home| (home.url.clone(), first_unmoved)),
             version: agreed.version,
             erasures: agreed.erasures,
             progress,
