@@ -92,12 +92,16 @@ async fn store() -> Store {
     Store::new(moved.clone(), moved).settle_with(settle).keep(directory)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn days_in_a_bucket_keep_the_contract() {
-    contract_suite::run_in(&[Mode::OneBlock], store).await;
-}
+mod long {
+    use super::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn days_in_a_bucket_agree_with_the_memory_store() {
-    contract_suite::differential(store, 3_001, 1).await;
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn days_in_a_bucket_keep_the_contract() {
+        contract_suite::run_in(&[Mode::OneBlock], store).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn days_in_a_bucket_agree_with_the_memory_store() {
+        contract_suite::differential(store, 3_001, 1).await;
+    }
 }

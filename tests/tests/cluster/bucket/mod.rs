@@ -1,8 +1,11 @@
-//! Old days move to a bucket, which is a folder here. Every complete answer is the same before, during and after that, whatever stops
-//! or fails meanwhile.
+//! Old days move to a bucket, which is a folder here, or a server over that. Every complete answer is the same before, during and after
+//! that, whatever stops or fails meanwhile.
 
-mod alone;
-mod in_cluster;
+mod long;
+mod on_s3;
+#[allow(dead_code, reason = "the tests of vtstorage use the rest")]
+#[path = "../../../../vtstorage/src/bucket/tests/server.rs"]
+mod server;
 
 use super::secret::Secret;
 use common::date::Date;
@@ -15,6 +18,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tests::cluster::Cluster;
 use tests::load::{attribute, request_of};
 use tests::process::{Client, PATIENCE, Server};
 use tests::vtctl::vtctl_json;
@@ -178,6 +182,15 @@ impl Days {
             let (rows, most) = (node.metric("vt_storage_rows"), f64::from(10 * TRACES_A_DAY));
             ensure(rows.is_some_and(|rows| rows < most), rows)
         })
+    }
+
+    /// Whatever is complete meanwhile is right.
+    fn wait_until_moved(&self, cluster: &Cluster, answers: &Answers) {
+        wait(|| {
+            let is_answered = self.check(&cluster.select[0], answers);
+            self.are_moved(&Vec::from_iter(&cluster.storage)).and(is_answered)
+        });
+        wait(|| self.is_swept(&cluster.storage[0]));
     }
 
     /// The objects in a store's folder, by the day's folder.

@@ -1,8 +1,8 @@
 //! A cluster and its bucket.
 
-use super::*;
+use crate::bucket::*;
 use crate::{joined, under_load};
-use tests::cluster::{Cluster, Layout};
+use tests::cluster::Layout;
 use vtstorage::engine::store::Failpoint;
 
 /// A cluster with all days on its disks.
@@ -29,16 +29,6 @@ fn add_flags(cluster: &mut Cluster, at: usize, flags: &[String]) {
     cluster.storage[at].start_again_with_flags(flags);
 }
 
-fn wait_until_moved(cluster: &Cluster, days: &Days, answers: &Answers) {
-    wait(|| {
-        // Whatever is complete meanwhile is right.
-        let is_answered = days.check(&cluster.select[0], answers);
-        days.are_moved(&cluster.storage.iter().collect::<Vec<_>>())
-            .and(is_answered)
-    });
-    wait(|| days.is_swept(&cluster.storage[0]));
-}
-
 #[test]
 fn days_move_once_outlive_a_disk_and_are_erased_there() {
     let (_turn, days, folder) = (under_load::turn(), Days::new(), tempfile::tempdir().unwrap());
@@ -51,7 +41,7 @@ fn days_move_once_outlive_a_disk_and_are_erased_there() {
         add_flags(&mut cluster, at, &days.flags());
         cluster.wait_in_sync();
     }
-    wait_until_moved(&cluster, &days, &answers);
+    days.wait_until_moved(&cluster, &answers);
     let report = cluster.status("/cluster/bucket");
     let oldest: u64 = (0..2).map(|day| report["days"][day]["spans"].as_u64().unwrap()).sum();
     assert_eq!(oldest, u64::from(3 * TRACES_A_DAY), "one copy: {report}");
@@ -103,5 +93,5 @@ fn nodes_stop_at_each_step_of_a_move() {
         cluster.storage[at].wait();
         cluster.storage[at].start_again_without_flag("--debug.failpoint");
     }
-    wait_until_moved(&cluster, &days, &answers);
+    days.wait_until_moved(&cluster, &answers);
 }

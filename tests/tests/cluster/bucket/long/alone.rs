@@ -1,6 +1,6 @@
 //! `vtsingle` and its bucket.
 
-use super::*;
+use crate::bucket::*;
 use crate::joined;
 use tests::cluster::Layout;
 use tests::process::Options;
@@ -81,6 +81,13 @@ fn it_stops_at_each_step_of_a_move_and_of_an_erasure() {
     assert!(!store.days.secret.files_in(store.days.bucket.path()).is_empty());
 
     let spans = count(&store.server).unwrap();
+    let dry_run = format!(
+        "erase traces --logsql trace_id:={:032x} --addr {}",
+        LEAKY_TRACE + 1,
+        store.server.http_addr()
+    );
+    let said = tests::vtctl::vtctl(&dry_run.split(' ').collect::<Vec<_>>(), &[]);
+    assert!(format!("{said:?}").contains("versioning"), "{said:?}");
     let armed = format!("--debug.failpoint={}:1", Failpoint::BucketRewritten.name());
     store.restart(store.with_bucket(store.data.path()).flag(armed));
     // It is stopped while vtctl waits for the end.

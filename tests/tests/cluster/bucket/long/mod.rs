@@ -1,0 +1,5 @@
+//! What takes many starts of programs.
+
+mod alone;
+mod in_cluster;
+mod killed;
