@@ -5,7 +5,7 @@ use super::rows::check_column;
 use super::states::{Count, State, StateList, StateMut};
 use super::{Column, Groups, KeyValue};
 use crate::contract::QueryError;
-use crate::ids::TenantId;
+use crate::ids::{TenantId, TraceId};
 use crate::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ pub enum UsageQuery {
     /// All that is on the disks, whatever the plan's tenant, time range and filter: see [`DiskKey`]. Whoever asks has to keep from each
     /// user what is of others
     Disk,
+    /// What a day would take that has just the spans of these traces in the blocks of the plan's time range, whatever the plan's
+    /// tenant and filter. There is one group, without a key. Nothing is stored
+    Rewritten(Vec<(TenantId, TraceId)>),
 }
 
 /// How spans are grouped. A key has the level and the name of a part if `by_part`, then the values of `by`, and then a time.
@@ -54,6 +57,7 @@ impl UsageQuery {
         let width = match self {
             Self::Spans(query) => query.part_keys() + query.by.len() + 1,
             Self::Disk => DiskKey::WIDTH,
+            Self::Rewritten(_) => 0,
         };
         Groups::new(width, &fresh())
     }
@@ -64,7 +68,7 @@ impl UsageQuery {
                 Err(QueryError::Invalid("the times that cut usage do not ascend".into()))
             }
             Self::Spans(query) => query.by.iter().try_for_each(check_column),
-            Self::Disk => Ok(()),
+            Self::Disk | Self::Rewritten(_) => Ok(()),
         }
     }
 }

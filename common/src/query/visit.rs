@@ -17,7 +17,7 @@ impl Plan {
             | Shape::Calls
             | Shape::Columns
             | Shape::Ranking { .. }
-            | Shape::Usage(UsageQuery::Disk) => {}
+            | Shape::Usage(UsageQuery::Disk | UsageQuery::Rewritten(_)) => {}
             Shape::Usage(UsageQuery::Spans(query)) => query.by.iter_mut().for_each(visit),
             Shape::Rows(query) => in_rows(query, visit),
             Shape::Aggregate(query) => in_groups(query, visit),

@@ -1,8 +1,6 @@
 //! Random OTLP requests, and blocks in memory: for tests of the engine.
 
-use super::block::{Block, BlockId, Caching, ChunkId, ChunkSource, EncodedBlock};
-use super::error::StorageError;
-use bytes::Bytes;
+use super::block::{Block, BlockId, EncodedBlock, MemoryChunks};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
@@ -10,41 +8,21 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 use proptest::prelude::*;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// A start time that every generated span lies near: midday, so that a request stays in one day unless it wants not to.
 pub(crate) const NOON: u64 = 1_790_000_000_000_000_000 / common::time::NANOS_PER_DAY * common::time::NANOS_PER_DAY
     + common::time::NANOS_PER_DAY / 2;
 
-/// Chunks in a map.
-#[derive(Default)]
-pub(crate) struct MemoryChunks(HashMap<ChunkId, Bytes>);
-
-impl ChunkSource for MemoryChunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
-        let missing = || StorageError::MissingChunk {
-            block: block.0,
-            chunk: chunk.to_string(),
-        };
-        self.0.get(&chunk).cloned().ok_or_else(missing)
-    }
-}
-
 /// The block that a store would read back.
 pub(crate) fn stored(encoded: EncodedBlock) -> Block {
     let header = super::block::BlockHeader::from_bytes(&encoded.header.to_bytes().unwrap()).unwrap();
     assert_eq!(header, encoded.header);
-    let chunks = encoded
-        .chunks
-        .into_iter()
-        .map(|(id, bytes)| (id, bytes.into()))
-        .collect();
     Block {
         id: BlockId(1),
         day: encoded.day,
         header: Arc::new(header),
-        chunks: Arc::new(MemoryChunks(chunks)),
+        chunks: Arc::new(MemoryChunks::new(encoded.chunks)),
     }
 }
 

@@ -8,8 +8,9 @@ use super::partition::Partition;
 use crate::engine::error::StorageError;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, DBCompactionStyle, DBCompressionType,
-    LogLevel, LruCacheOptions, Options, SliceTransform, UniversalCompactOptions,
+    Env, LogLevel, LruCacheOptions, Options, SliceTransform, SstFileWriter, UniversalCompactOptions,
 };
+use std::collections::BTreeMap;
 
 /// Column family of accepted messages.
 pub(crate) const WAL: &str = "wal";
@@ -104,6 +105,21 @@ pub(super) fn family_options(name: &str, cache: &Cache) -> Options {
         _ => index_options(&mut options, cache),
     }
     options
+}
+
+/// The length of a file of a day's index that has these entries. It is made in memory.
+pub(crate) fn size_as_index(entries: &BTreeMap<Vec<u8>, Vec<u8>>) -> Result<u64, StorageError> {
+    if entries.is_empty() {
+        return Ok(0);
+    }
+    let mut options = Options::default();
+    index_options(&mut options, &block_cache(0));
+    options.set_env(&Env::mem_env()?);
+    let mut file = SstFileWriter::create(&options);
+    file.open("/index.sst")?;
+    entries.iter().try_for_each(|(key, value)| file.put(key, value))?;
+    file.finish()?;
+    Ok(file.file_size())
 }
 
 /// Few shards: what is larger than one, as a large file's whole index, would be read again at every look.

@@ -87,7 +87,7 @@ pub(crate) struct Heads {
     /// Held while a batch enters, which is the only time when rows are superseded
     entry: Mutex<RecentSpans>,
     state: Mutex<HeadsAndBlocks>,
-    limits: HeadLimits,
+    pub(crate) limits: HeadLimits,
 }
 
 /// The outcome of an append: whether it sealed a head.

@@ -1,7 +1,9 @@
 //! Who fills the disk. A tenant takes its part of each block, and of each day's index by its traces. `files` names all the rest of the
-//! data directory, `records` weighs blocks before anybody asks, and `cpu_records` keeps the time of queries.
+//! data directory, `records` weighs blocks before anybody asks, and `cpu_records` keeps the time of queries. `dry_write` says what
+//! spans would take.
 
 mod cpu_records;
+mod dry_write;
 mod files;
 mod records;
 
@@ -11,11 +13,12 @@ use crate::engine::store::control::query_cpu::{CpuAccount, NamedValues};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::{PartitionView, View};
 use crate::engine::store::policy::editions::Sight;
-use common::contract::Payer;
+use common::contract::{Payer, QueryContext};
 use common::ids::TenantId;
 use common::query::usage::{DiskKey, DiskPart, Used};
 use common::schedule::give_way;
 use common::time::{TimeRange, UnixNanos};
+use dry_write::DryWrite;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,6 +37,11 @@ impl Meter {
     /// What the index of a day takes for each trace, in bytes.
     pub fn index_per_trace(&self, day: &PartitionView) -> f64 {
         self.0.index_per_trace(day)
+    }
+
+    /// Tells what spans would take, with the memory of a query.
+    pub fn dry_write<'a>(&'a self, context: &'a QueryContext) -> DryWrite<'a> {
+        DryWrite::new(&self.0, context)
     }
 
     /// Who pays for a query that begins now.

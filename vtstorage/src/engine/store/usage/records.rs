@@ -18,7 +18,7 @@ const TICK: Duration = Duration::from_secs(1);
 const SAVE: Duration = Duration::from_secs(60);
 
 /// Blocks of fewer bytes are weighed when somebody asks: that is quick, and most are soon merged.
-const LEAST: u32 = 128 << 10;
+pub(super) const LEAST: u32 = 128 << 10;
 
 /// After a block from before the start, the thread rests so many times as long as it worked. After an upgrade these are all blocks.
 const REST: u32 = 3;

@@ -2,10 +2,12 @@
 //! extent is asked for.
 //!
 //! Most questions are answered by the weights that are written down of each block (`recorded`). A block is read (`rows`) where spans
-//! are told apart by more than their resources, or by parts of an hour. Either is kept for the next time.
+//! are told apart by more than their resources, or by parts of an hour. Either is kept for the next time. `rewritten` says what some
+//! traces would take by themselves.
 
 pub(in crate::leaf) mod cpu;
 mod recorded;
+mod rewritten;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -43,6 +45,7 @@ pub(in crate::leaf) fn answer(query: &Arc<Query>, what: &UsageQuery) -> Result<(
                 used.add_to(&mut groups, &key.to_bytes());
             }
         }
+        UsageQuery::Rewritten(traces) => rewritten::used(query, meter, traces)?.add_to(&mut groups, &[]),
         UsageQuery::Spans(what) => {
             let weighing = Arc::new(Weighing::new(query, what)?);
             weighing.add_blocks(meter, &mut groups)?;
