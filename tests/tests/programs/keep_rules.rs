@@ -46,7 +46,8 @@ fn is_kept(trace: u64) -> bool {
     has_failed(trace) || is_gold(trace) || is_in_sample(&id_of(trace), 3)
 }
 
-/// Traces all over a day that is due. Those that have failed take most of the bytes, so that these do not go with the spans.
+/// Traces all over a day that is due. Those that have failed take most of the bytes, so that these do not go with the spans. And
+/// spans share long names, which take their bytes however few spans are left.
 fn request(day: u32) -> Vec<u8> {
     let span = |(trace, number): (u64, u64)| {
         let start = u64::from(day) * NANOS_PER_DAY + trace * (NANOS_PER_DAY / TRACES) + number * 5_000_000_000;
@@ -62,7 +63,10 @@ fn request(day: u32) -> Vec<u8> {
             } else {
                 number.to_be_bytes().into()
             },
-            name: if number == 0 { "order" } else { "step" }.to_owned(),
+            name: match number {
+                0 => "order".to_owned(),
+                _ => (0..6).map(|part| format!("{:016x}", mix(trace % 401, part))).collect(),
+            },
             start_time_unix_nano: start,
             end_time_unix_nano: start + 1_000,
             attributes: vec![
@@ -94,7 +98,14 @@ fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
 /// Stores a day, and gives its date.
 fn fill(insert: &Client, stores: &[&Server]) -> String {
     let day = UnixNanos::now().day() - 5;
-    let body = request(day);
+    // A new cluster would take the day of its newest span for today.
+    let of_now = Span {
+        trace_id: id_of(TRACES).0.into(),
+        span_id: vec![1; 8],
+        start_time_unix_nano: UnixNanos::now().0,
+        ..Span::default()
+    };
+    let body = [request(day), request_of("shop", vec![of_now]).encode_to_vec()].concat();
     until("the spans are taken", || {
         (insert.try_post("/v1/traces", "application/x-protobuf", &body) == Some(200)).then_some(())
     });
@@ -108,12 +119,19 @@ struct Desk<'a> {
     select: &'a Server,
     addr: String,
     folder: &'a TempDir,
+    /// The one that is due
+    day: String,
 }
 
 impl<'a> Desk<'a> {
-    fn new(select: &'a Server, folder: &'a TempDir) -> Self {
+    fn new(select: &'a Server, folder: &'a TempDir, day: String) -> Self {
         let addr = select.http_addr().to_string();
-        Self { select, addr, folder }
+        Self {
+            select,
+            addr,
+            folder,
+            day,
+        }
     }
 
     fn file(&self, text: &str) -> String {
@@ -139,22 +157,14 @@ impl<'a> Desk<'a> {
         );
     }
 
-    /// The row of the only day, once it is kept like that with so many spans.
-    fn day(&self, kept: &str, spans: u64) -> Value {
+    /// The row of the day, once it is kept like that with so many spans.
+    fn row(&self, kept: &str, spans: u64) -> Value {
         until(&format!("the day is {kept}"), || {
-            let (_, overview) = self
-                .select
-                .try_get("/select/retention")
-                .filter(|(status, _)| *status == 200)?;
-            let day = serde_json::from_str::<Value>(&overview).unwrap()["days"][0].clone();
-            (day["kept"] == kept && day["spans"] == spans).then_some(day)
+            let (_, overview) = (self.select.try_get("/select/retention")).filter(|(status, _)| *status == 200)?;
+            let overview: Value = serde_json::from_str(&overview).unwrap();
+            let row = overview["days"].as_array()?.iter().find(|row| row["day"] == self.day)?;
+            (row["kept"] == kept && row["spans"] == spans).then(|| row.clone())
         })
-    }
-
-    fn stored_bytes(&self) -> f64 {
-        self.select.get_json("/select/usage?by=tenant")["total"]["bytes"]
-            .as_f64()
-            .unwrap()
     }
 }
 
@@ -162,12 +172,12 @@ fn traces(holds: impl Fn(u64) -> bool) -> u64 {
     (0..TRACES).filter(|trace| holds(*trace)).count() as u64
 }
 
-fn try_set_and_undo(desk: &Desk<'_>, day: &str) {
-    desk.day("whole", TRACES * SPANS);
-    let file = desk.file(RULES);
-    let trial = desk.json(&["try", &file]);
+/// Gives the bytes that it foretells.
+fn try_rules(desk: &Desk<'_>) -> f64 {
+    desk.row("whole", TRACES * SPANS);
+    let trial = desk.json(&["try", &desk.file(RULES), "--day", &desk.day]);
     let outcome = &trial["outcome"];
-    assert_eq!((&trial["warnings"], &outcome["day"]), (&json!([]), &json!(day)));
+    assert_eq!(trial["warnings"], json!([]));
     for (figures, traces) in [
         (&outcome["rules"][0], traces(has_failed)),
         (&outcome["rules"][1], traces(is_gold)),
@@ -184,26 +194,33 @@ fn try_set_and_undo(desk: &Desk<'_>, day: &str) {
             "{trial}"
         );
     }
+    outcome["kept"]["bytes"].as_f64().unwrap()
+}
 
+fn set_and_undo(desk: &Desk<'_>) {
+    let (file, day) = (desk.file(RULES), desk.day.as_str());
     desk.refused(
-        &["set", &file],
-        &["rule errors", &format!("{day} is old enough"), "--yes"],
+        &["set", &file, "--day", day],
+        &[
+            "rule errors",
+            &format!("{day} is old enough"),
+            "undone for 12h",
+            "--yes",
+        ],
     );
     assert_eq!(desk.json(&[])["rules"], Value::Null);
     // A cluster takes rules once its members have said what they understand.
     until("the rules are set", || {
-        desk.run(&["set", &file, "--yes"]).status.success().then_some(())
+        desk.run(&["set", &file, "--day", day, "--yes"])
+            .status
+            .success()
+            .then_some(())
     });
     assert_eq!(desk.run(&["rules"]).stdout, RULES);
-    let thinned = desk.day("thinned", traces(is_kept) * SPANS);
+    let thinned = desk.row("thinned", traces(is_kept) * SPANS);
     assert!(
         thinned["undo_until"].is_u64() && thinned["spans_before"] == TRACES * SPANS,
         "{thinned}"
-    );
-    let (foretold, stored) = (outcome["kept"]["bytes"].as_f64().unwrap(), desk.stored_bytes());
-    assert!(
-        (foretold / stored - 1.0).abs() < 0.05,
-        "{foretold} were foretold, {stored} are stored"
     );
     assert!(desk.run(&[]).stdout.contains("can be undone until"));
 
@@ -216,9 +233,23 @@ fn try_set_and_undo(desk: &Desk<'_>, day: &str) {
     }
     desk.refused(&["try", &file, "--day", day], &["is thinned"]);
     desk.refused(&["confirm", day], &["deleted for good", "--yes"]);
+    desk.refused(&["confirm", "all", "--yes"], &["invalid value"]);
     desk.refused(&["undo", "2020-01-01"], &["was not thinned"]);
-    desk.json(&["undo", day]);
-    assert_eq!(desk.day("whole", TRACES * SPANS)["note"], "thinning was undone");
+    desk.refused(&["off"], &[&format!("{day} is thinned"), "undo all"]);
+    desk.json(&["undo", "all"]);
+    assert_eq!(desk.row("whole", TRACES * SPANS)["note"], "thinning was undone");
+}
+
+/// Gives the row of the day.
+fn thin_for_good(desk: &Desk<'_>, foretold: f64) -> Value {
+    desk.json(&["redo", "all", "--yes"]);
+    desk.row("thinned", traces(is_kept) * SPANS);
+    desk.json(&["confirm", &desk.day, "--yes"]);
+    until(&format!("the day takes {foretold} bytes, as was foretold"), || {
+        let row = desk.row("thinned", traces(is_kept) * SPANS);
+        let is_near = (foretold / row["disk_bytes"].as_f64()? - 1.0).abs() < 0.05;
+        (is_near && row["undo_until"].is_null()).then_some(row)
+    })
 }
 
 fn audited(log: &Path) -> Vec<Value> {
@@ -236,22 +267,14 @@ fn a_single_node_keeps_what_a_trial_has_said() {
     let log = folder.path().join("audit.jsonl");
     let options = Options::default().flag(RETENTION).flag("--usage.gigabytePrice=2");
     let server = options.flag(flag("audit.log", &log)).start();
-    let (desk, day) = (Desk::new(&server, &folder), fill(&server, &[&server]));
-    try_set_and_undo(&desk, &day);
-
-    desk.json(&["redo", &day, "--yes"]);
-    desk.day("thinned", traces(is_kept) * SPANS);
-    desk.json(&["confirm", &day, "--yes"]);
-    let total = until("the whole edition is gone", || {
-        let total = desk.json(&[])["total"].clone();
-        (total["disk_bytes"].as_f64() == Some(desk.stored_bytes())).then_some(total)
-    });
-    let bytes = total["disk_bytes"].as_f64().unwrap();
-    assert!(
-        (total["monthly_cost"].as_f64().unwrap() / (bytes * 2e-9) - 1.0).abs() < 1e-6,
-        "{total}"
-    );
-    desk.refused(&["undo", &day], &["time to undo it is over"]);
+    let desk = Desk::new(&server, &folder, fill(&server, &[&server]));
+    let foretold = try_rules(&desk);
+    set_and_undo(&desk);
+    let row = thin_for_good(&desk, foretold);
+    let (cost, bytes) = (row["monthly_cost"].as_f64(), row["disk_bytes"].as_f64());
+    assert!((cost.unwrap() / (bytes.unwrap() * 2e-9) - 1.0).abs() < 1e-6, "{row}");
+    desk.refused(&["undo", &desk.day], &["time to undo it is over"]);
+    desk.refused(&["undo", "all"], &["no day can be undone"]);
     desk.json(&["off", "--yes"]);
     desk.refused(&["rules"], &["no keep rules"]);
 
@@ -270,8 +293,8 @@ fn a_single_node_keeps_what_a_trial_has_said() {
         ]
     );
     assert_eq!(
-        (&lines[0]["vt"]["rules_sha256"], &lines[1]["vt"]["day"]),
-        (&json!(sha256(RULES)), &json!(day))
+        (&lines[0]["vt"]["rules_sha256"], &lines[3]["vt"]["day"]),
+        (&json!(sha256(RULES)), &json!(desk.day))
     );
 }
 
@@ -292,7 +315,10 @@ fn a_cluster_keeps_what_a_trial_has_said() {
     let cluster = layout.start();
     cluster.wait_in_sync();
     let day = fill(&cluster.insert[0], &cluster.storage.iter().collect::<Vec<_>>());
-    try_set_and_undo(&Desk::new(&cluster.select[0], &folder), &day);
+    let desk = Desk::new(&cluster.select[0], &folder, day);
+    let foretold = try_rules(&desk);
+    set_and_undo(&desk);
+    thin_for_good(&desk, foretold);
 }
 
 #[test]
@@ -302,15 +328,11 @@ fn mistakes_set_no_rules_and_a_large_day_is_estimated() {
         .flag(RETENTION)
         .flag("--retention.trialSpans=2000")
         .start();
-    let desk = Desk::new(&server, &folder);
-    assert!(
-        desk.run(&["try", &desk.file(RULES)])
-            .stdout
-            .contains("tried on nothing")
-    );
-    fill(&server, &[&server]);
+    let mut desk = Desk::new(&server, &folder, String::new());
+    desk.refused(&["set", &desk.file(RULES), "--yes"], &["tried on nothing"]);
+    desk.day = fill(&server, &[&server]);
 
-    let outcome = desk.json(&["try", &desk.file(RULES)])["outcome"].clone();
+    let outcome = desk.json(&["try", &desk.file(RULES), "--day", &desk.day])["outcome"].clone();
     assert!(
         outcome["spans_read"].as_u64().unwrap() < TRACES * SPANS / 2,
         "{outcome}"
@@ -321,24 +343,21 @@ fn mistakes_set_no_rules_and_a_large_day_is_estimated() {
         "{outcome}"
     );
 
-    let misspelt = desk.file(&RULES.replace("user.tier", "user.teir"));
-    desk.refused(
-        &["set", &misspelt, "--yes"],
-        &["\"gold\" finds no trace", "there is \"user.tier\"", "--force"],
-    );
-    desk.refused(
-        &["set", &desk.file(&RULES.replace("= 3", "= 0")), "--yes"],
-        &["deletes every trace"],
-    );
-    desk.refused(
-        &["set", &desk.file(""), "--yes", "--force"],
-        &["keep.toml: the file is empty"],
-    );
-    desk.refused(
-        &["try", &desk.file(&RULES.replace(">>", ">>>"))],
-        &["keep.toml: line 3: rule \"errors\""],
-    );
-    let body = json!({ "rules": RULES }).to_string();
+    for (right, wrong, said) in [
+        ("user.tier", "user.teir", "there is \"user.tier\""),
+        (":=gold", ":=glod", "\"gold\" finds no trace"),
+        (":=gold", ":in(gold, sliver)", "asks for \"sliver\""),
+        ("`order`", "`order` || name = `odrer`", "asks for \"odrer\""),
+        ("= 3", "= 0", "deletes every trace"),
+        (">>", ">>>", "keep.toml: line 3: rule \"errors\""),
+        (RULES, "", "keep.toml: the file is empty"),
+    ] {
+        let file = desk.file(&RULES.replace(right, wrong));
+        desk.refused(&["set", &file, "--day", &desk.day, "--yes"], &[said]);
+    }
+    let body = json!({ "rules": RULES.replace("user.tier", "user.teir") }).to_string();
+    let (status, said) = server.order("/select/retention/set", JSON, body.as_bytes());
+    assert!(status == 409 && said.contains("user.teir"), "{status} {said}");
     assert_eq!(server.post("/select/retention/set", JSON, body.as_bytes()).0, 401);
     assert_eq!(
         server

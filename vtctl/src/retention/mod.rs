@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::time::Duration;
 use told::{Overview, Trial};
 
@@ -53,11 +54,38 @@ enum RetentionAction {
     /// Thin no more days. Needs --yes
     Off,
     /// Make a day whole again that was thinned within the last --retention.binPeriod
-    Undo { day: Date },
+    Undo {
+        /// Such as 2026-12-20, or all
+        day: Days,
+    },
     /// Thin a day again that was undone, by the rules that hold now. Needs --yes
-    Redo { day: Date },
+    Redo {
+        /// Such as 2026-12-20, or all
+        day: Days,
+    },
     /// Delete now what thinning did not keep of a day, to free the disk. Needs --yes
     Confirm { day: Date },
+}
+
+/// One day, or all that an order can be given for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Days(Option<Date>);
+
+impl FromStr for Days {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "all" => Ok(Self(None)),
+            day => (day.parse().map(|day| Self(Some(day)))).map_err(|error| format!("{error}, or all")),
+        }
+    }
+}
+
+impl Days {
+    fn body(self) -> Value {
+        json!({ "day": self.0.map_or_else(|| "all".to_owned(), |day| day.to_string()) })
+    }
 }
 
 /// Why there is nothing to show, or nothing was changed.
@@ -95,7 +123,6 @@ pub(crate) struct Retaining<'a, W> {
 
 impl<W: Write> Retaining<'_, W> {
     pub(crate) async fn run(mut self, arguments: &RetentionArguments) -> Result<(), RetentionError> {
-        let of = |day: &Date| json!({ "day": day.to_string() });
         match arguments.action.as_ref().unwrap_or(&RetentionAction::Show) {
             RetentionAction::Show => {
                 let answer = self.call(Method::GET, "", "").await?;
@@ -116,9 +143,9 @@ impl<W: Write> Retaining<'_, W> {
             RetentionAction::Set { file, day, force } => self.set(file, *day, *force).await,
             RetentionAction::Off => self.order("/off", json!({}), self.yes).await,
             // It deletes nothing, and its time may be running out.
-            RetentionAction::Undo { day } => self.order("/undo", of(day), true).await,
-            RetentionAction::Redo { day } => self.order("/redo", of(day), self.yes).await,
-            RetentionAction::Confirm { day } => self.order("/confirm", of(day), self.yes).await,
+            RetentionAction::Undo { day } => self.order("/undo", day.body(), true).await,
+            RetentionAction::Redo { day } => self.order("/redo", day.body(), self.yes).await,
+            RetentionAction::Confirm { day } => self.order("/confirm", Days(Some(*day)).body(), self.yes).await,
         }
     }
 
@@ -168,9 +195,9 @@ impl<W: Write> Retaining<'_, W> {
             let answer = self.trial(file, &rules, day).await?;
             is_doubted = !self.print::<Trial>(&answer)?.warnings.is_empty();
         }
-        let ordered = self
-            .order("/set", json!({ "rules": rules }), self.yes && !is_doubted)
-            .await;
+        // They need no second trial by the node.
+        let body = json!({ "rules": rules, "force": true });
+        let ordered = self.order("/set", body, self.yes && !is_doubted).await;
         ordered.map_err(|error| match error {
             RetentionError::NotSure(effect, _) if is_doubted => RetentionError::NotSure(
                 effect,

@@ -111,7 +111,11 @@ impl DaysRow {
             (None, Some(days)) => format!("{days} days"),
             (None, None) => "total".to_owned(),
         };
-        let (kept, spans) = (self.kept.clone().unwrap_or_default(), self.spans.to_string());
+        let kept = match self.kept.as_deref().unwrap_or_default() {
+            "bucket" => "whole in bucket".to_owned(),
+            other => other.replace('_', " "),
+        };
+        let spans = self.spans.to_string();
         let mut cells = vec![label, kept, spans, size(self.disk_bytes), size(self.bucket_bytes)];
         cells.extend(has_costs.then(|| self.monthly_cost.map_or_else(|| "?".to_owned(), money)));
         let before = self.spans_before.map(|spans| format!("thinned from {spans} spans"));

@@ -2,11 +2,12 @@
 
 use crate::SelectConfig;
 use crate::query::{GigabytePrice, KeeperReport};
-use common::cluster::{BucketReport, KeepReport, Keeping, ThinStage};
+use common::cluster::{BucketReport, KeepReport, Keeping, MovedSize, ThinStage};
 use common::date::Date;
 use common::ids::TenantId;
 use common::query::Groups;
 use common::query::usage::{DiskKey, Used};
+use common::time::UnixNanos;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,16 +108,45 @@ impl Stores {
 
     /// Whether queries see all of what was stored of a day, and on the disks.
     pub(super) fn is_whole(&self, day: u32) -> bool {
-        self.kept_as(day) == KeptAs::Whole
+        !self.is_thinned(day) && self.bucket().is_none_or(|bucket| day >= bucket.on_disks_from)
+    }
+
+    fn is_thinned(&self, day: u32) -> bool {
+        self.keeping().days.get(&day).is_some_and(|of| of.is_shown())
+    }
+
+    /// Stores follow a clock that has jumped only after a while. Whoever says yes to rules has to know what happens then.
+    pub(super) fn today(&self) -> u32 {
+        self.newest.today.unwrap_or_default().max(UnixNanos::now().day())
+    }
+
+    fn moved(&self, day: u32) -> Option<&MovedSize> {
+        self.bucket()?.days.get(&day)
+    }
+
+    /// The spans of each day, wherever it lies.
+    pub(super) fn spans_by_day(&self, stock: &Stock) -> BTreeMap<u32, u64> {
+        let on_disks = stock.0.keys().map(|day| (*day, stock.of_day(*day).spans));
+        let moved = self.bucket().into_iter().flat_map(|bucket| &bucket.days);
+        on_disks.chain(moved.map(|(day, size)| (*day, size.spans))).collect()
+    }
+
+    /// Whether a day is still to be thinned, if there are rules and it is old enough.
+    pub(super) fn is_to_be_thinned(&self, day: u32) -> bool {
+        let keeping = self.keeping();
+        match keeping.days.get(&day) {
+            _ if self.moved(day).is_some_and(|moved| moved.is_foreign) => false,
+            Some(known) => known.stage == ThinStage::Again,
+            None => day < keeping.left_before || day >= keeping.judged_before,
+        }
     }
 
     fn kept_as(&self, day: u32) -> KeptAs {
-        if self.bucket().is_some_and(|bucket| bucket.days.contains_key(&day)) {
-            KeptAs::Bucket
-        } else if self.keeping().days.get(&day).is_some_and(|of| of.is_shown()) {
-            KeptAs::Thinned
-        } else {
-            KeptAs::Whole
+        match (self.is_thinned(day), self.moved(day).is_some()) {
+            (false, false) => KeptAs::Whole,
+            (true, false) => KeptAs::Thinned,
+            (false, true) => KeptAs::Bucket,
+            (true, true) => KeptAs::ThinnedInBucket,
         }
     }
 
@@ -172,7 +202,9 @@ fn said_by(node: &KeeperReport, what: &impl std::fmt::Display) -> String {
 enum KeptAs {
     Whole,
     Thinned,
+    /// And whole
     Bucket,
+    ThinnedInBucket,
 }
 
 /// The answer to `GET /select/retention`.
@@ -213,6 +245,7 @@ struct Size {
     spans: u64,
     /// Of all copies, also of the edition that waits for an undo
     disk_bytes: u64,
+    /// Also of that edition
     bucket_bytes: u64,
     monthly_cost: Option<f64>,
 }
@@ -283,7 +316,7 @@ impl Overview {
                 after_days: bucket.after_days,
             }),
             currency: prices.currency.clone(),
-            kinds: [KeptAs::Whole, KeptAs::Thinned, KeptAs::Bucket]
+            kinds: [KeptAs::Whole, KeptAs::Thinned, KeptAs::Bucket, KeptAs::ThinnedInBucket]
                 .into_iter()
                 .filter_map(kind)
                 .collect(),
@@ -316,12 +349,12 @@ impl Size {
 impl DayRow {
     fn new(day: u32, stores: &Stores, stock: &Stock, prices: &Prices) -> Self {
         let thinned = stores.keeping().days.get(&day).filter(|of| of.is_shown());
-        let moved = stores.bucket().and_then(|bucket| bucket.days.get(&day));
+        let moved = stores.moved(day);
         let used = stock.of_day(day);
         let size = Size::new(
             moved.map_or(used.spans, |moved| moved.spans),
             used.bytes + stores.hidden_bytes(day, thinned.is_some()),
-            moved.map_or(0, |moved| moved.bytes),
+            moved.map_or(0, |moved| moved.bytes + moved.hidden_bytes),
             prices,
         );
         Self {
@@ -343,26 +376,21 @@ fn undo_until(stage: ThinStage) -> Option<u64> {
     }
 }
 
-/// Whether a day is still to be thinned, if there are rules and it is old enough.
-pub(super) fn is_to_be_thinned(keeping: &Keeping, day: u32) -> bool {
-    let stage = keeping.days.get(&day).map(|of| of.stage);
-    day >= keeping.left_before && stage.map_or(day >= keeping.judged_before, |stage| stage == ThinStage::Again)
-}
-
 fn note(day: u32, stores: &Stores) -> Option<String> {
     let keeping = stores.keeping();
     if stores.bucket().is_some_and(|bucket| bucket.moving == Some(day)) {
         return Some("being moved to the bucket".to_owned());
     }
-    if keeping.making.as_ref().is_some_and(|making| making.day == day) {
+    let in_bucket = stores.bucket().and_then(|bucket| bucket.thinning);
+    if keeping.making.as_ref().is_some_and(|making| making.day == day) || in_bucket == Some(day) {
         return Some("being thinned".to_owned());
     }
     if keeping.days.get(&day).is_some_and(|of| of.stage == ThinStage::Undone) {
         return Some("thinning was undone".to_owned());
     }
-    let rules = keeping.rules.as_ref().filter(|_| is_to_be_thinned(keeping, day))?;
+    let rules = keeping.rules.as_ref().filter(|_| stores.is_to_be_thinned(day))?;
     let due = day.saturating_add(rules.full_days).saturating_add(1);
-    Some(match stores.newest.today.is_some_and(|today| today >= due) {
+    Some(match stores.today() >= due {
         true => "waits to be thinned".to_owned(),
         false => format!("to be thinned on {}", Date(due)),
     })

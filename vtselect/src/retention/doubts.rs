@@ -1,12 +1,14 @@
 //! What in rules may be a mistake that costs traces. Pure.
 
-use common::cluster::{KeepRule, KeepRules};
+use super::texts::Texts;
+use common::cluster::{KeepRule, KeepRules, RuleTenants};
+use common::date::Date;
 use common::ids::TenantId;
 use common::query::{AttrLevel, Column};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// So many tenants are named in one sentence.
+/// So many tenants, rules or texts are named in one sentence.
 const NAMED: usize = 5;
 /// Comparing two keys takes the product of their lengths.
 const LONGEST_KEY: usize = 200;
@@ -14,6 +16,11 @@ const SIMILAR: f64 = 0.7;
 
 /// The keys of stored attributes, with their levels.
 pub(super) type Keys = BTreeSet<(AttrLevel, Arc<str>)>;
+
+fn some_of(all: &[String]) -> String {
+    let more = if all.len() > NAMED { " and others" } else { "" };
+    format!("{}{more}", all.get(..NAMED).unwrap_or(all).join(", "))
+}
 
 /// What can be said without a look at spans. `tenants` are those that have some.
 pub(super) fn of_rules(rules: &KeepRules, tenants: &BTreeSet<TenantId>) -> Vec<String> {
@@ -30,13 +37,50 @@ pub(super) fn of_rules(rules: &KeepRules, tenants: &BTreeSet<TenantId>) -> Vec<S
     if rules.keep.is_empty() {
         doubts.push("there is no rule: errors and slow traces are thinned like all others".to_owned());
     } else if !bare.is_empty() {
-        let more = if bare.len() > NAMED { " and others" } else { "" };
         doubts.push(format!(
-            "no rule is for tenant {}{more}, so all of its traces are thinned. A rule with traceql = \"{{}}\" keeps a tenant whole",
-            bare.get(..NAMED).unwrap_or(&bare).join(", ")
+            "no rule is for tenant {}, so all of its traces are thinned. A rule with traceql = \"{{}}\" keeps a tenant whole",
+            some_of(&bare)
         ));
     }
+    doubts.extend(rules.keep.iter().filter_map(|rule| of_tenants(rule, tenants)));
     doubts
+}
+
+fn of_tenants(rule: &KeepRule, stored: &BTreeSet<TenantId>) -> Option<String> {
+    let has_spans = |of: &RuleTenants| {
+        let mut of_account = stored.iter().filter(|tenant| tenant.account() == of.account);
+        of_account.any(|tenant| of.project.is_none_or(|project| project == tenant.project()))
+    };
+    let text = |of: &RuleTenants| match of.project {
+        Some(project) => format!("{}:{project}", of.account),
+        None => format!("{}:*", of.account),
+    };
+    let unknown: Vec<String> = rule.tenants.iter().filter(|of| !has_spans(of)).map(text).collect();
+    let name = &rule.name;
+    (!unknown.is_empty()).then(|| format!("rule {name:?} is for tenant {}, which has no spans", some_of(&unknown)))
+}
+
+/// Somebody may think that a file adds to the rules that hold.
+pub(super) fn of_dropped(rules: &KeepRules, held: Option<&KeepRules>) -> Option<String> {
+    let is_kept = |old: &KeepRule| {
+        let mut new = rules.keep.iter();
+        new.any(|new| new.name == old.name || (&new.plan, &new.tenants) == (&old.plan, &old.tenants))
+    };
+    let dropped = held?.keep.iter().filter(|old| !is_kept(old));
+    let dropped: Vec<String> = dropped.map(|rule| format!("{:?}", rule.name)).collect();
+    (!dropped.is_empty()).then(|| {
+        format!(
+            "the file takes the place of all rules that hold now, and lacks {}. `vtctl retention rules` prints these",
+            some_of(&dropped)
+        )
+    })
+}
+
+/// Of the texts that a rule asks for in vain.
+pub(super) fn of_texts(rule: &KeepRule, unmet: &Texts, day: Date) -> Option<String> {
+    let (name, texts) = (&rule.name, unmet.keys().map(|text| format!("{text:?}")));
+    let texts = some_of(&texts.collect::<Vec<_>>());
+    (!unmet.is_empty()).then(|| format!("rule {name:?} asks for {texts}, which no span of {day} has there"))
 }
 
 /// Of each attribute that a rule reads and no span has. One without a level is there if any level has it.
@@ -119,5 +163,19 @@ mod tests {
         let tenants = [TenantId::new(1, 0), TenantId::new(2, 0)].into();
         assert!(of_rules(&rules("{}", ""), &tenants).is_empty());
         assert!(of_rules(&rules("{}", ", tenants = ['1']"), &tenants)[0].starts_with("no rule is for tenant 2:0,"));
+        assert_eq!(
+            of_rules(&rules("{}", ", tenants = ['1', '2:*', '2:1', '3:*']"), &tenants),
+            ["rule \"a\" is for tenant 2:1, 3:*, which has no spans"]
+        );
+    }
+
+    #[test]
+    fn a_rule_that_the_file_drops_is_named() {
+        let (held, mut new) = (rules("{ status = error }", ""), rules("{ status = error }", ""));
+        new.keep[0].name = "renamed".to_owned();
+        assert_eq!(of_dropped(&new, Some(&held)), None);
+        assert_eq!(of_dropped(&rules("{ duration > 1s }", ""), Some(&held)), None);
+        new.keep.clear();
+        assert!(of_dropped(&new, Some(&held)).unwrap().contains("lacks \"a\""));
     }
 }

@@ -1,21 +1,17 @@
 //! The file of keep rules, in TOML, and the plans that its searches come to. What cannot be meant is refused here; what may be a
 //! mistake is a matter of `doubts`.
 
+use super::search::{self, Search};
 use crate::genai::Prices;
-use crate::logsql::ast::Filter as RowFilter;
-use crate::logsql::plan::split;
-use crate::logsql::{ParseContext, parse_typed_query};
-use crate::query::Language;
-use crate::tempo;
 use common::cluster::{KeepRule, KeepRules, RuleTenants};
 use common::config::Period;
 use common::ids::TenantId;
-use common::query::traces::{Stage, SummariesQuery};
+use common::query::traces::SummariesQuery;
 use common::query::{Filter, Order, Plan, Shape};
 use common::span::weight::{self, MAX_WEIGHT, STANDS_FOR};
 use common::tenancy::TenantPattern;
 use common::text::toml_error;
-use common::time::{TimeRange, UnixNanos};
+use common::time::TimeRange;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -136,11 +132,11 @@ impl RuleForm {
         KeepRule::new(name.clone(), self.tenants()?, &plan)
     }
 
-    fn search(&self) -> Result<(Filter, Vec<Stage>), String> {
+    fn search(&self) -> Result<Search, String> {
         match (&self.traceql, &self.logsql) {
             (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => Err("the search is empty".to_owned()),
-            (Some(text), None) => tempo::conditions(text).map_err(|error| format!("traceql: {error}")),
-            (None, Some(text)) => Ok((logsql(text).map_err(|why| format!("logsql: {why}"))?, Vec::new())),
+            (Some(text), None) => search::traceql(text),
+            (None, Some(text)) => search::logsql(text),
             _ => Err("give one of traceql and logsql".to_owned()),
         }
     }
@@ -167,38 +163,6 @@ impl RuleForm {
             .into_iter()
             .map(|of| of.map(|(account, project)| RuleTenants { account, project }));
         Ok(named.collect::<Option<_>>().unwrap_or_default())
-    }
-}
-
-/// Stores judge by themselves, so all of it has to be a condition that they know.
-fn logsql(text: &str) -> Result<Filter, String> {
-    let context = ParseContext::at(UnixNanos::now().0.cast_signed());
-    let mut query = parse_typed_query(text, &context).map_err(|error| match Language::LogsQl.hint_for(text) {
-        Some(hint) => format!("{error}; {hint}"),
-        None => error.to_string(),
-    })?;
-    query.adapt_to_spans().map_err(|error| error.to_string())?;
-    if !query.pipes.is_empty() {
-        return Err("a rule is a filter without pipes. For conditions on whole traces, use traceql".to_owned());
-    }
-    if has_time(&query.filter) {
-        return Err("a rule holds for every day that is thinned: leave _time out".to_owned());
-    }
-    let parts = split(&query.filter);
-    match parts.residual {
-        None => Ok(parts.pushed),
-        Some(rest) => Err(format!(
-            "storage nodes cannot judge `{rest}` by the fields of a span. Name fields, and use no subquery"
-        )),
-    }
-}
-
-fn has_time(filter: &RowFilter) -> bool {
-    match filter {
-        RowFilter::And(all) | RowFilter::Or(all) => all.iter().any(has_time),
-        RowFilter::Not(filter) => has_time(filter),
-        RowFilter::Time(_) | RowFilter::DayRange(_) | RowFilter::WeekRange(_) => true,
-        RowFilter::Any | RowFilter::Stream(_) | RowFilter::StreamId(_) | RowFilter::Field(..) => false,
     }
 }
 
@@ -244,14 +208,10 @@ mod tests {
             (rule("traceql = '{}', logsql = '*'"), "give one of"),
             (rule("traceql = ' '"), "is empty"),
             (rule("traceql = '{ status = eror }'"), "line 3: rule \"a\": traceql:"),
-            (rule("traceql = 'status_code:=2'"), "looks like LogsQL"),
             (rule("traceql = '{} | rate()'"), "a search finds traces"),
             (rule("traceql = '{ span.vt.stands_for > 1 }'"), "only after"),
             (rule("traceql = '{}', tenants = []"), "leave it out"),
             (rule("traceql = '{}', tenants = ['shop']"), "bad tenant"),
-            (rule("logsql = '_time:1h name:=x'"), "leave _time out"),
-            (rule("logsql = '* | limit 5'"), "without pipes"),
-            (rule("logsql = 'trace_id:in(* | fields trace_id)'"), "no subquery"),
             (rule("logsql = 'timeout'"), "line 3"),
             (
                 rule("logsql = '*' },\n{ name = 'a', logsql = '*'"),

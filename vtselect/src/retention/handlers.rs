@@ -1,9 +1,8 @@
 //! The calls below `/select/retention`. Bodies are JSON, and what is not understood in them is refused.
 
 use super::days::{Overview, Stock, Stores};
-use super::effect::effect;
 use super::trial::Trial;
-use super::{ApiError, RetentionApi, file};
+use super::{ApiError, RetentionApi, effect, file};
 use crate::http::read_body;
 use crate::query::{AnswerKind, QueryRequest};
 use axum::Json;
@@ -21,12 +20,15 @@ use common::query::usage::UsageQuery;
 use common::query::{Answer, Filter, Plan, Shape};
 use common::running::Caller;
 use common::tenancy::tenant_of;
-use common::time::{TimeRange, UnixNanos};
+use common::time::TimeRange;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 type Api = State<Arc<RetentionApi>>;
+
+/// In place of a day.
+const ALL_DAYS: &str = "all";
 
 /// Who calls.
 pub(super) struct Operator {
@@ -67,6 +69,9 @@ struct TrialBody {
 #[serde(deny_unknown_fields)]
 struct RulesBody {
     rules: String,
+    /// Whatever a trial would warn of
+    #[serde(default)]
+    force: bool,
     #[serde(default)]
     dry_run: bool,
 }
@@ -131,12 +136,19 @@ pub(super) async fn try_rules(State(api): Api, request: Request) -> Result<Json<
 
 /// `POST /set`.
 pub(super) async fn set(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    let (operator, RulesBody { rules, dry_run }) = read(request).await?;
+    let (operator, RulesBody { rules, force, dry_run }) = read(request).await?;
     operator.note_dry_run(dry_run);
     // Searches may name people, and the audit log outlives erasures.
     operator.trail.detail("rules_sha256", sha256(rules.as_bytes()));
-    let order = KeepOrder::SetRules(Some(api.rules(rules).await?));
-    api.give(&operator, order, dry_run).await
+    let rules = api.rules(rules).await?;
+    if !force {
+        let warnings = api.trial(&operator, &rules, None).await?.warnings.join("; ");
+        if !warnings.is_empty() {
+            let why = format!("the rules are not set: {warnings}. If you mean it so, add \"force\": true");
+            return Err(ApiError::new(StatusCode::CONFLICT, why));
+        }
+    }
+    api.give(&operator, KeepOrder::SetRules(Some(rules)), dry_run).await
 }
 
 /// `POST /off`.
@@ -166,6 +178,24 @@ impl Operator {
         if dry_run {
             self.trail.changes_nothing();
         }
+    }
+
+    /// Before it is given: its client may not wait.
+    fn note_order(&self, effect: &str) {
+        self.trail.detail("effect", effect);
+        let user = self.by.user.as_deref();
+        tracing::warn!(user, effect, "an order about thinning is given");
+    }
+}
+
+fn refused(why: String) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, why)
+}
+
+fn not_given(error: WriteError) -> ApiError {
+    match error {
+        WriteError::Invalid(why) => refused(why),
+        other => ApiError::new(StatusCode::BAD_GATEWAY, other.to_string()),
     }
 }
 
@@ -204,9 +234,39 @@ impl RetentionApi {
     async fn about_day(&self, request: Request, order: fn(u32) -> KeepOrder) -> Result<Json<Ordered>, ApiError> {
         let (operator, DayBody { day, dry_run }) = read(request).await?;
         operator.note_dry_run(dry_run);
+        if day == ALL_DAYS {
+            operator.trail.detail("day", ALL_DAYS);
+            return self.about_all_days(&operator, order, dry_run).await;
+        }
         let day = date(&day)?;
         operator.trail.detail("day", day.to_string());
         self.give(&operator, order(day.0), dry_run).await
+    }
+
+    /// Oldest first: their time to undo ends first. A day that is refused, as that time has just ended, holds up no other.
+    async fn about_all_days(
+        &self,
+        operator: &Operator,
+        order: fn(u32) -> KeepOrder,
+        dry_run: bool,
+    ) -> Result<Json<Ordered>, ApiError> {
+        let stores = self.stores().await?;
+        let (orders, effect) = effect::of_all_days(order, stores.keeping()).map_err(refused)?;
+        let mut failures = Vec::new();
+        if !dry_run {
+            operator.note_order(&effect);
+            for order in &orders {
+                match self.keepers.order(order, &stores.answering()).await {
+                    Ok(()) => {}
+                    Err(WriteError::Invalid(why)) => failures.push(why),
+                    Err(other) => return Err(not_given(other)),
+                }
+            }
+        }
+        match failures.is_empty() {
+            true => Ok(Json(Ordered { effect, done: !dry_run })),
+            false => Err(refused(format!("{}. All other days are done", failures.join("; ")))),
+        }
     }
 
     async fn give(&self, operator: &Operator, order: KeepOrder, dry_run: bool) -> Result<Json<Ordered>, ApiError> {
@@ -216,22 +276,11 @@ impl RetentionApi {
             KeepOrder::SetRules(Some(_)) => self.stock(operator, true).await?,
             _ => Stock::default(),
         };
-        let today = stores.newest.today.unwrap_or_else(|| UnixNanos::now().day());
-        let refused = |why| ApiError::new(StatusCode::CONFLICT, why);
-        let effect = effect(&order, stores.keeping(), today, &stock).map_err(refused)?;
+        let effect = effect::of(&order, &stores, &stock).map_err(refused)?;
         if !dry_run {
-            // Before the order is given: its client may not wait.
-            operator.trail.detail("effect", &effect);
+            operator.note_order(&effect);
             let given = self.keepers.order(&order, &stores.answering()).await;
-            given.map_err(|error| match error {
-                WriteError::Invalid(why) => refused(why),
-                other => ApiError::new(StatusCode::BAD_GATEWAY, other.to_string()),
-            })?;
-            tracing::warn!(
-                user = operator.by.user.as_deref(),
-                effect,
-                "an order about thinning was given"
-            );
+            given.map_err(not_given)?;
         }
         Ok(Json(Ordered { effect, done: !dry_run }))
     }

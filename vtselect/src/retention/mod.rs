@@ -1,6 +1,6 @@
-//! Keep rules over HTTP, for the page and `vtctl retention`. `file` reads the rules and makes plans of them; `trial` says what they would
-//! keep of a day, by the traces that `sample` reads, and `doubts` what looks like a mistake. `days` tells what is whole, thinned and in
-//! the bucket, and `effect` what an order would do to that.
+//! Keep rules over HTTP, for the page and `vtctl retention`. `file` reads the rules, and `search` makes plans of them. `trial` says what
+//! they would keep of a day, by the traces that `sample` reads and what `rewritten` says of their bytes; `doubts` and `texts` look for
+//! mistakes. `days` tells what is whole, thinned and in the bucket, and `effect` what an order would do to that.
 //!
 //! Rules hold for all tenants, so all of this is for operators.
 
@@ -9,7 +9,10 @@ mod doubts;
 mod effect;
 mod file;
 mod handlers;
+mod rewritten;
 mod sample;
+mod search;
+mod texts;
 mod trial;
 
 use crate::SelectConfig;

@@ -2,6 +2,8 @@
 //! day the windows cover only a part, spread evenly, and what they show is scaled to what is stored.
 
 use super::ApiError;
+use super::rewritten::KeptTraces;
+use super::search::Search;
 use crate::query::{AnswerKind, QueryRequest, QueryRunner};
 use common::cluster::KeepRules;
 use common::ids::{TenantId, TraceId};
@@ -65,6 +67,19 @@ impl Fates {
         others.into_iter().chain(&mut self.by_rule)
     }
 
+    pub(super) fn kept(&self) -> Amount {
+        let mut kept = self.by_any_rule;
+        kept.add(self.over_midnight, 1.0);
+        kept.add(self.sampled, 1.0);
+        kept
+    }
+
+    /// Has what is kept take so many times its bytes.
+    pub(super) fn grow(&mut self, factor: f64) {
+        let kept = [&mut self.by_any_rule, &mut self.over_midnight, &mut self.sampled];
+        (kept.into_iter().chain(&mut self.by_rule)).for_each(|amount| amount.bytes *= factor);
+    }
+
     /// Adds what was seen of a tenant, as a part of what it stores.
     pub(super) fn add_scaled(&mut self, mut seen: Self, stored: Used) {
         let ratio = |all: u64, part: f64| if part > 0.0 { all as f64 / part } else { 0.0 };
@@ -103,21 +118,29 @@ impl Reader<'_> {
         Ok(self.runner.run(plan, asked).await?.answer)
     }
 
-    async fn usage(&self, range: TimeRange, by: Vec<Column>) -> Result<Groups, ApiError> {
-        let query = UsageQuery::Spans(SpanUsage {
-            by,
-            ..SpanUsage::default()
-        });
+    pub(super) async fn usage(&self, range: TimeRange, query: UsageQuery) -> Result<Groups, ApiError> {
         match self.ask(range, Filter::All, Shape::Usage(query)).await? {
             Answer::Groups { groups, .. } => Ok(groups),
             _ => Err(ApiError::unexpected()),
         }
     }
 
-    pub(super) async fn summaries(
+    async fn usage_by(&self, range: TimeRange, by: Vec<Column>) -> Result<Groups, ApiError> {
+        let query = SpanUsage {
+            by,
+            ..SpanUsage::default()
+        };
+        self.usage(range, UsageQuery::Spans(query)).await
+    }
+
+    pub(super) async fn finds_any(&self, range: TimeRange, search: Search) -> Result<bool, ApiError> {
+        Ok(!self.summaries(range, search, 1).await?.is_empty())
+    }
+
+    async fn summaries(
         &self,
         range: TimeRange,
-        (filter, stages): (Filter, Vec<Stage>),
+        (filter, stages): Search,
         limit: usize,
     ) -> Result<Vec<TraceSummary>, ApiError> {
         let query = SummariesQuery {
@@ -132,7 +155,7 @@ impl Reader<'_> {
 }
 
 /// The filter and the stages of each rule; `None` for those that are not for the tenant.
-pub(super) type Searches = Vec<Option<(Filter, Vec<Stage>)>>;
+pub(super) type Searches = Vec<Option<Search>>;
 
 pub(super) fn searches(rules: &KeepRules, tenant: TenantId) -> Result<Searches, ApiError> {
     let mut searches = Vec::new();
@@ -159,32 +182,40 @@ pub(super) struct DaySample<'a> {
     pub(super) one_in: u32,
 }
 
+/// What windows have shown.
+pub(super) struct Seen {
+    pub(super) fates: Fates,
+    /// Whether they cover all of the day
+    pub(super) is_all: bool,
+    kept: KeptTraces,
+}
+
 impl DaySample<'_> {
-    /// Reads about `wanted` of the day's `spans`. Also says whether that was all of them.
-    pub(super) async fn read(&self, spans: u64, wanted: u64) -> Result<(Fates, bool), ApiError> {
+    /// Reads about `wanted` of the day's `spans`, and adds those of their traces to `kept` that would stay.
+    pub(super) async fn read(&self, spans: u64, wanted: u64, kept: &mut KeptTraces) -> Result<Seen, ApiError> {
         let mut share = wanted as f64 / spans.max(1) as f64;
         loop {
-            let (mut fates, is_all) = (Fates::new(self.searches.len()), share >= 1.0);
+            let mut seen = Seen {
+                fates: Fates::new(self.searches.len()),
+                is_all: share >= 1.0,
+                kept: KeptTraces::default(),
+            };
             let mut windows = windows(self.day, share, (wanted / SAMPLE_SPANS).clamp(WINDOWS.0, WINDOWS.1));
             while let Some(window) = windows.pop() {
-                windows.extend(self.add(window, is_all, &mut fates).await?.into_iter().flatten());
+                windows.extend(self.add(window, &mut seen).await?.into_iter().flatten());
             }
             // Spans that came in bursts may lie between the windows.
-            if is_all || fates.all.spans * 4.0 >= wanted as f64 {
-                return Ok((fates, is_all));
+            if seen.is_all || seen.fates.all.spans * 4.0 >= wanted as f64 {
+                kept.join(std::mem::take(&mut seen.kept));
+                return Ok(seen);
             }
             share *= 4.0;
         }
     }
 
     /// Gives the halves of a window that is too full, in place of adding it.
-    async fn add(
-        &self,
-        window: TimeRange,
-        is_all: bool,
-        fates: &mut Fates,
-    ) -> Result<Option<[TimeRange; 2]>, ApiError> {
-        let counted = self.reader.usage(window, Vec::new()).await?;
+    async fn add(&self, window: TimeRange, seen: &mut Seen) -> Result<Option<[TimeRange; 2]>, ApiError> {
+        let counted = self.reader.usage_by(window, Vec::new()).await?;
         let spans: u64 = (0..counted.len()).map(|group| Used::of(&counted, group).spans).sum();
         if spans > WINDOW_SPANS && window.start < window.end {
             let middle = window.start.0.midpoint(window.end.0);
@@ -207,8 +238,10 @@ impl DaySample<'_> {
             found.push(summaries.into_iter().map(|trace| trace.trace_id).collect());
         }
         for trace in &traces {
-            if let Some(used) = sizes.get(&trace.trace_id) {
-                self.judge(trace, *used, &found, is_all, fates);
+            if let Some(used) = sizes.get(&trace.trace_id)
+                && self.judge(trace, *used, &found, seen)
+            {
+                seen.kept.add(self.reader.tenant, trace.trace_id, *used);
             }
         }
         Ok(None)
@@ -216,46 +249,48 @@ impl DaySample<'_> {
 
     /// Of the spans within a window, by trace.
     async fn sizes(&self, window: TimeRange) -> Result<HashMap<TraceId, Used>, ApiError> {
-        let groups = self
-            .reader
-            .usage(window, vec![Column::Field(SpanField::TraceId)])
-            .await?;
+        let by = vec![Column::Field(SpanField::TraceId)];
+        let groups = self.reader.usage_by(window, by).await?;
         let of_group = |group| Some((groups.key(group).next()?.text().parse().ok()?, Used::of(&groups, group)));
         Ok((0..groups.len()).filter_map(of_group).collect())
     }
 
-    fn judge(&self, trace: &TraceSummary, used: Used, found: &[HashSet<TraceId>], is_all: bool, fates: &mut Fates) {
+    /// Counts a trace, and says whether it would be kept.
+    fn judge(&self, trace: &TraceSummary, used: Used, found: &[HashSet<TraceId>], seen: &mut Seen) -> bool {
         let amount = Amount {
             traces: used.spans as f64 / trace.counts().spans.max(1) as f64,
             spans: used.spans as f64,
             bytes: used.bytes as f64,
         };
+        let (fates, mut is_found) = (&mut seen.fates, false);
         fates.all.add(amount, 1.0);
-        let mut is_found = false;
-        for (sum, _) in fates
-            .by_rule
-            .iter_mut()
-            .zip(found)
-            .filter(|(_, ids)| ids.contains(&trace.trace_id))
-        {
-            sum.add(amount, 1.0);
-            is_found = true;
+        for (sum, ids) in fates.by_rule.iter_mut().zip(found) {
+            if ids.contains(&trace.trace_id) {
+                sum.add(amount, 1.0);
+                is_found = true;
+            }
         }
         if is_found {
             fates.by_any_rule.add(amount, 1.0);
-        } else if trace.start < self.day.start || trace.end > self.day.end {
+            return true;
+        }
+        if trace.start < self.day.start || trace.end > self.day.end {
             fates.over_midnight.add(amount, 1.0);
-        } else if is_all && is_in_sample(&trace.trace_id, self.one_in) {
+            return true;
+        }
+        let is_sampled = is_in_sample(&trace.trace_id, self.one_in);
+        if seen.is_all && is_sampled {
             fates.sampled.add(amount, 1.0);
-        } else if !is_all && self.one_in > 0 {
+        } else if !seen.is_all && self.one_in > 0 {
             // A sample of a sample would only add chance.
             fates.sampled.add(amount, 1.0 / f64::from(self.one_in));
         }
+        is_sampled
     }
 }
 
 /// The same search, for the traces that have any span in the time range, and not only a span that it finds.
-fn of_any_span((filter, stages): &(Filter, Vec<Stage>)) -> (Filter, Vec<Stage>) {
+fn of_any_span((filter, stages): &Search) -> Search {
     let first = Stage::Choose(Choice::Spans(filter.clone()));
     let search = Choice::Stages(std::iter::once(first).chain(stages.iter().cloned()).collect());
     let both = Choice::Both(Box::new((search, Choice::Spans(Filter::All))));

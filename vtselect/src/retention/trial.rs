@@ -3,7 +3,9 @@
 use super::days::{Stock, Stores};
 use super::doubts::{self, Keys};
 use super::handlers::Operator;
-use super::sample::{Amount, DaySample, Fates, Reader, range_of, searches};
+use super::rewritten::KeptTraces;
+use super::sample::{Amount, DaySample, Fates, Reader, Seen, range_of, searches};
+use super::texts::{self, Texts};
 use super::{ApiError, RetentionApi};
 use common::cluster::KeepRules;
 use common::date::Date;
@@ -23,7 +25,7 @@ pub(super) struct Trial {
     /// `null` where there is no day to try them on
     outcome: Option<DayOutcome>,
     /// What may be a mistake
-    warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
     /// What the numbers leave out
     notes: Vec<String>,
 }
@@ -56,7 +58,7 @@ struct RuleFigures {
 struct Figures {
     traces: u64,
     spans: u64,
-    /// Of all copies, with the index
+    /// Of all copies, with the index. Of traces that are kept, what they take afterwards
     bytes: u64,
     /// Of keeping these bytes of this one day
     monthly_cost: Option<f64>,
@@ -65,9 +67,10 @@ struct Figures {
 /// What is known of a rule after a look at each tenant.
 #[derive(Clone, Default)]
 struct RuleSeen {
-    has_tenant: bool,
     finds_some: bool,
     keys: Keys,
+    /// Those that no span has had so far; `None` until there was a tenant that it is for
+    unmet: Option<Texts>,
 }
 
 impl RetentionApi {
@@ -85,10 +88,13 @@ impl RetentionApi {
             warnings: doubts::of_rules(rules, &all_tenants),
             notes: Vec::new(),
         };
+        trial
+            .warnings
+            .extend(doubts::of_dropped(rules, stores.keeping().rules.as_ref()));
         let Some(day) = day_to_try(day, &stores, &stock)? else {
-            trial
-                .notes
-                .push("no whole day is on the disks: the rules were read, and tried on nothing".to_owned());
+            let why =
+                "no whole day is on the disks: the rules were tried on nothing, so a misspelt name would not show";
+            trial.warnings.push(why.to_owned());
             return Ok(trial);
         };
         let mut tenants = stock.0.get(&day).cloned().unwrap_or_default();
@@ -105,7 +111,7 @@ impl RetentionApi {
                 .notes
                 .push("some spans are only in the log so far, and count without bytes".to_owned());
         }
-        if stores.newest.today.is_none_or(|today| day >= today) {
+        if day >= stores.today() {
             trial.notes.push(format!("{} is not over yet", Date(day)));
         }
         self.try_on(operator, rules, (day, &tenants), &mut trial).await?;
@@ -120,38 +126,33 @@ impl RetentionApi {
         trial: &mut Trial,
     ) -> Result<(), ApiError> {
         let spans: u64 = tenants.values().map(|used| used.spans).sum();
-        let (mut fates, mut spans_read) = (Fates::new(rules.keep.len()), 0.0);
-        let mut seen = vec![RuleSeen::default(); rules.keep.len()];
+        let (mut fates, mut kept, mut spans_read) = (Fates::new(rules.keep.len()), KeptTraces::default(), 0.0);
+        let mut of_rules = vec![RuleSeen::default(); rules.keep.len()];
+        let reader = |tenant: &TenantId| Reader {
+            runner: &self.runner,
+            by: &operator.by,
+            tenant: *tenant,
+        };
         for (tenant, used) in tenants {
-            let searches = searches(rules, *tenant)?;
-            let reader = Reader {
-                runner: &self.runner,
-                by: &operator.by,
-                tenant: *tenant,
-            };
             let sample = DaySample {
-                reader,
+                reader: reader(tenant),
                 day: range_of(day),
-                searches: &searches,
+                searches: &searches(rules, *tenant)?,
                 one_in: rules.one_in,
             };
             let own = (self.trial_spans as f64 * (used.spans as f64 / spans.max(1) as f64)).round() as u64;
-            let (part, is_all) = sample.read(used.spans, own.max(self.trial_spans / LEAST_PART)).await?;
-            let keys = keys(reader).await?;
-            for ((seen, search), amount) in seen.iter_mut().zip(&searches).zip(&part.by_rule) {
-                let Some(search) = search else { continue };
-                seen.has_tenant = true;
-                seen.keys.extend(keys.iter().cloned());
-                seen.finds_some |= amount.spans > 0.0;
-                // What is rare may lie between the windows.
-                if !seen.finds_some && !is_all {
-                    seen.finds_some = !reader.summaries(sample.day, search.clone(), 1).await?.is_empty();
-                }
-            }
-            spans_read += part.all.spans;
-            fates.add_scaled(part, *used);
+            let wanted = own.max(self.trial_spans / LEAST_PART);
+            let seen = sample.read(used.spans, wanted, &mut kept).await?;
+            look_for_mistakes(&sample, &seen, &mut of_rules).await?;
+            spans_read += seen.fates.all.spans;
+            fates.add_scaled(seen.fates, *used);
         }
-        trial.remark_on(rules, Date(day), &seen, &fates);
+        // Any tenant will do that still has the day.
+        if let Some(any) = tenants.keys().next() {
+            let growth = kept.growth(reader(any), range_of(day), fates.kept().bytes).await?;
+            fates.grow(growth);
+        }
+        trial.remark_on(rules, Date(day), &of_rules, &fates);
         trial.outcome = Some(self.outcome(rules, Date(day), &fates, spans_read.round() as u64));
         Ok(())
     }
@@ -166,9 +167,7 @@ impl RetentionApi {
                 monthly_cost: self.prices.on_disk(bytes),
             }
         };
-        let (mut kept, mut saved) = (fates.by_any_rule, fates.all);
-        kept.add(fates.over_midnight, 1.0);
-        kept.add(fates.sampled, 1.0);
+        let (kept, mut saved) = (fates.kept(), fates.all);
         saved.add(kept, -1.0);
         let of_rules = rules.keep.iter().zip(&fates.by_rule).map(|(rule, amount)| RuleFigures {
             name: rule.name.clone(),
@@ -193,11 +192,11 @@ impl Trial {
     fn remark_on(&mut self, rules: &KeepRules, day: Date, seen: &[RuleSeen], fates: &Fates) {
         for ((rule, seen), amount) in rules.keep.iter().zip(seen).zip(&fates.by_rule) {
             let name = &rule.name;
-            if !seen.has_tenant {
+            let Some(unmet) = &seen.unmet else {
                 self.warnings
                     .push(format!("rule {name:?} is for no tenant that was tried on {day}"));
                 continue;
-            }
+            };
             if !seen.finds_some {
                 self.warnings.push(format!("rule {name:?} finds no trace on {day}"));
             } else if amount.spans <= 0.0 {
@@ -209,8 +208,32 @@ impl Trial {
                     .push(format!("rule {name:?} finds every trace, so that nothing is saved"));
             }
             self.warnings.extend(doubts::of_attributes(rule, &seen.keys));
+            self.warnings.extend(doubts::of_texts(rule, unmet, day));
         }
     }
+}
+
+/// Adds what a tenant's day shows of each rule.
+async fn look_for_mistakes(sample: &DaySample<'_>, seen: &Seen, rules: &mut [RuleSeen]) -> Result<(), ApiError> {
+    let (reader, keys) = (sample.reader, keys(sample.reader).await?);
+    for ((rule, search), amount) in rules.iter_mut().zip(sample.searches).zip(&seen.fates.by_rule) {
+        let Some(search) = search else { continue };
+        rule.keys.extend(keys.iter().cloned());
+        rule.finds_some |= amount.spans > 0.0;
+        // What is rare may lie between the windows.
+        if !rule.finds_some && !seen.is_all {
+            rule.finds_some = reader.finds_any(sample.day, search.clone()).await?;
+        }
+        let mut unmet = Texts::new();
+        for (text, conditions) in rule.unmet.take().unwrap_or_else(|| texts::asked_for(search)) {
+            let has_it = (Filter::any(conditions.clone()), Vec::new());
+            if !reader.finds_any(sample.day, has_it).await? {
+                unmet.insert(text, conditions);
+            }
+        }
+        rule.unmet = Some(unmet);
+    }
+    Ok(())
 }
 
 async fn keys(reader: Reader<'_>) -> Result<Keys, ApiError> {
@@ -227,10 +250,10 @@ fn day_to_try(named: Option<Date>, stores: &Stores, stock: &Stock) -> Result<Opt
     match named {
         Some(Date(day)) if whole.contains(&day) => Ok(Some(day)),
         Some(day) => Err(ApiError::bad_request(format!(
-            "{day} has no spans, is thinned, or is in the bucket: rules are tried on a day that is whole on the disks"
+            "{day} has no spans, is thinned, or is only in the bucket: rules are tried on a day that is whole on the disks"
         ))),
         None => {
-            let over = whole.range(..stores.newest.today.unwrap_or_default()).next_back();
+            let over = whole.range(..stores.today()).next_back();
             Ok(over.or(whole.first()).copied())
         }
     }

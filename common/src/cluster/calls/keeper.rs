@@ -34,6 +34,8 @@ pub struct KeepReport {
     pub days: BTreeMap<u32, DayEditions>,
     /// Why its last attempt at thinning failed, or what a day that is due waits for
     pub trouble: Option<String>,
+    /// For so long a day that it thins can be undone
+    pub undo_seconds: u64,
     /// `None` where there is no bucket
     pub bucket: Option<BucketReport>,
 }
