@@ -7,13 +7,13 @@ use super::identity::Identity;
 use super::lease::{Grantor, LiveNodes, ReadLease};
 use super::moved_members::Whereabouts;
 use super::peer::{Introduction, Peers};
-use super::propose::Proposer;
+use super::propose::{ProposeError, Proposer};
 use super::raft::Consensus;
 use super::split_recovery::Rival;
 use super::witnesses::{Remembered, Witnesses};
 use common::cluster::{
-    AskedLimit, ClusterId, ClusterState, DiskLimit, Erasures, GivenFlags, Incarnation, Member, MemberState, MoveLimits,
-    NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings,
+    AskedLimit, ClusterId, ClusterState, Command, DiskLimit, Erasures, GivenFlags, Incarnation, Member, MemberState,
+    MoveLimits, NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -22,6 +22,9 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
+
+/// How long a node waits until what was committed is applied here.
+pub(super) const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// The node's own store, as far as the cluster asks for it. The calls are short and do not block.
 pub trait LocalStore: Send + Sync + 'static {
@@ -285,6 +288,21 @@ impl Core {
         let mut states = self.consensus.states();
         let reached = states.wait_for(|state| state.as_ref().map_or(0, |state| state.version) >= version);
         matches!(timeout(at_most, reached).await, Ok(Ok(_)))
+    }
+
+    /// See [`super::ClusterNode::newest_state`].
+    pub(crate) async fn newest_state(&self) -> Result<Arc<ClusterState>, ProposeError> {
+        let done = self.proposer.propose(Command::Barrier).await;
+        let done = done.map_err(|error| match error {
+            // Whatever becomes of it changes nothing.
+            ProposeError::Unknown(why) => ProposeError::Unavailable(why),
+            error => error,
+        })?;
+        let behind = || ProposeError::Unavailable("this node is behind".into());
+        match self.wait_version(done.applied.version, CATCH_UP).await {
+            true => self.state().ok_or_else(behind),
+            false => Err(behind()),
+        }
     }
 
     /// Ends the node, for this reason.

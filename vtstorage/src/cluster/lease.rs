@@ -245,8 +245,8 @@ impl Grantor {
         if self.confirmed.lock().is_none_or(is_new) {
             return Reports::new();
         }
-        let heard = self.heard.lock();
-        let live = heard.iter().filter(|(_, heard)| heard.at.elapsed() < READ_LEASE);
+        let (heard, now) = (self.heard.lock(), BootInstant::now());
+        let live = heard.iter().filter(|(_, heard)| now.since(heard.at) < READ_LEASE);
         live.map(|(node, heard)| (*node, heard.report)).collect()
     }
 

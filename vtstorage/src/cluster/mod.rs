@@ -2,6 +2,7 @@
 //! answer reads, and how marks are lifted. It knows nothing of spans, and outside of [`grpc`]
 //! nothing of sockets: other nodes are [`Peer`]s.
 
+mod barriers;
 mod boot_instant;
 mod config;
 mod core;

@@ -9,8 +9,9 @@ use super::propose::{Done, ProposeError};
 use super::raft::Reply;
 use super::shortening;
 use async_trait::async_trait;
-use common::cluster::{Command, NewMember, NodeId, Refused, Reports};
+use common::cluster::{ClusterState, Command, Member, NewMember, NodeId, Refused, Reports};
 use common::date::Date;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -109,6 +110,9 @@ impl Peer for Core {
                 member.id, member.addr
             )));
         }
+        if self.is_member_as_it_is(&member).await? {
+            return Ok(Joined { cluster });
+        }
         match self.proposer.propose(Command::AddMember(member.clone())).await {
             Ok(_) => {}
             Err(ProposeError::Refused(Refused::IsMember(_))) => self.update_member(member).await?,
@@ -147,6 +151,21 @@ impl Core {
     fn founds_with(&self, member: &NewMember) -> bool {
         let founding = self.identity.founding();
         founding.is_some_and(|founding| founding.contains(member))
+    }
+
+    /// So are all that the cluster was made with. They join at the same time, and no command is needed for any of them.
+    async fn is_member_as_it_is(&self, new: &NewMember) -> Result<bool, PeerError> {
+        let is_same =
+            |known: &Member| known.addr == new.addr && known.zone == new.zone && known.incarnation == new.incarnation;
+        let has_it = |state: Arc<ClusterState>| state.member(new.id).is_some_and(is_same);
+        if !self.state().is_some_and(has_it) {
+            return Ok(false);
+        }
+        // This node may not have heard of its removal yet.
+        let newest = self.newest_state().await;
+        newest
+            .map(has_it)
+            .map_err(|error| PeerError::Refused(error.to_string()))
     }
 
     /// Another member that is reached where this one would be: calls for it would come to the wrong node.

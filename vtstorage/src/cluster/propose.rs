@@ -1,5 +1,6 @@
 //! Commands from any node to the leader.
 
+use super::barriers::Barriers;
 use super::peer::{Forwarded, Peers};
 use super::raft::{Consensus, ConsensusError, Reply};
 use common::cluster::{Applied, ClusterState, Command, NodeId, Refused};
@@ -62,6 +63,7 @@ pub(crate) struct Proposer {
     pub(super) own: NodeId,
     pub(super) consensus: Consensus,
     pub(super) peers: Arc<dyn Peers>,
+    pub(super) barriers: Barriers,
 }
 
 /// What came of one try.
@@ -149,7 +151,13 @@ impl Proposer {
             return Ok(Reply::refused(why));
         }
         is_given.store(true, Ordering::Relaxed);
-        let written = self.consensus.write(command).await;
+        let written = match command {
+            // Who no longer leads is not to wait for a barrier from when he did.
+            Command::Barrier if self.consensus.leaders().now().own => {
+                self.barriers.pass(self.consensus.write(command)).await
+            }
+            command => self.consensus.write(command).await,
+        };
         let is_void = matches!(written, Err(ConsensusError::NotLeader(_)));
         is_given.store(!is_void, Ordering::Relaxed);
         written

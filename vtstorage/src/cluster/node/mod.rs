@@ -4,7 +4,7 @@ mod marks;
 mod stop;
 
 use super::boot_instant::BootInstant;
-use super::core::{About, Core, LocalStore, MoveConfig};
+use super::core::{About, CATCH_UP, Core, LocalStore, MoveConfig};
 use super::disk::{self, MetaDisk};
 use super::forced_recovery;
 use super::identity::Identity;
@@ -29,8 +29,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long a node waits until what was committed is applied here.
-const CATCH_UP: Duration = Duration::from_secs(5);
 /// How long an order waits for a new leader to say who lives: the time in which all nodes report to it.
 const FIRST_REPORTS: Duration = Duration::from_secs(3);
 
@@ -77,6 +75,7 @@ impl ClusterNode {
             own: identity.node(),
             consensus: consensus.clone(),
             peers: peers.clone(),
+            barriers: Default::default(),
         };
         let core = Arc::new(Core {
             about: membership.about,
@@ -197,16 +196,7 @@ impl ClusterNode {
     /// # Errors
     /// When there is no leader, or this node is behind for long.
     pub async fn newest_state(&self) -> Result<Arc<ClusterState>, ProposeError> {
-        let done = self.propose(Command::Barrier).await.map_err(|error| match error {
-            // Whatever becomes of it changes nothing.
-            ProposeError::Unknown(why) => ProposeError::Unavailable(why),
-            error => error,
-        })?;
-        let behind = || ProposeError::Unavailable("this node is behind".into());
-        match self.wait_version(done.applied.version, CATCH_UP).await {
-            true => self.state().ok_or_else(behind),
-            false => Err(behind()),
-        }
+        self.core.newest_state().await
     }
 
     /// Has a process take a duty, if the beat is the last one. The duty as it is then.

@@ -165,8 +165,7 @@ impl Consensus {
         if self.raft.is_initialized().await.is_ok_and(|done| done) {
             return Ok(());
         }
-        let voters = voters.into_iter().map(|(node, addr)| (node.0, BasicNode { addr }));
-        match self.raft.initialize(voters.collect::<BTreeMap<_, _>>()).await {
+        match self.raft.initialize(library_nodes(voters)).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(ConsensusError::Ended(error.to_string())),
         }
@@ -240,20 +239,21 @@ impl Consensus {
         let _ = self.raft.trigger().heartbeat().await;
     }
 
-    /// Lets a node follow, without a vote. Returns once that is committed; the node may be behind.
+    /// Lets the nodes at these addresses follow, without a vote. Returns once that is committed; they may be behind.
     ///
     /// # Errors
     /// When this node is not the leader, or another change is under way.
-    pub(crate) async fn add_learner(&self, node: NodeId, addr: &str) -> Result<(), ConsensusError> {
+    pub(crate) async fn add_learners(&self, nodes: BTreeMap<NodeId, String>) -> Result<(), ConsensusError> {
         self.refuse_when_leaving()?;
-        let added = self.raft.add_learner(node.0, BasicNode::new(addr), false).await;
+        let nodes = ChangeMembers::AddNodes(library_nodes(nodes));
+        let added = self.raft.change_membership(nodes, true).await;
         added.map(|_| ()).map_err(refused)
     }
 
     /// Gives the vote to these nodes; those that lose it stay as learners.
     ///
     /// # Errors
-    /// As [`Self::add_learner`]; and when one of them is no learner.
+    /// As [`Self::add_learners`]; and when one of them is no learner.
     pub(crate) async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), ConsensusError> {
         self.refuse_when_leaving()?;
         let voters: BTreeSet<u64> = voters.iter().map(|node| node.0).collect();
@@ -264,7 +264,7 @@ impl Consensus {
     /// Lets learners go.
     ///
     /// # Errors
-    /// As [`Self::add_learner`]; and when one of them has a vote.
+    /// As [`Self::add_learners`]; and when one of them has a vote.
     pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), ConsensusError> {
         self.refuse_when_leaving()?;
         let nodes = ChangeMembers::RemoveNodes(nodes.iter().map(|node| node.0).collect());
@@ -387,6 +387,11 @@ fn refused(error: RaftError<u64, ClientWriteError<u64, BasicNode>>) -> Consensus
             ConsensusError::Membership(error.to_string())
         }
     }
+}
+
+fn library_nodes(addrs: BTreeMap<NodeId, String>) -> BTreeMap<u64, BasicNode> {
+    let nodes = addrs.into_iter().map(|(node, addr)| (node.0, BasicNode { addr }));
+    nodes.collect()
 }
 
 fn millis(time: Duration) -> u64 {

@@ -10,7 +10,7 @@ use crate::cluster::core::Core;
 use crate::cluster::propose::ProposeError;
 use crate::cluster::raft::{ConsensusError, ConsensusView};
 use common::cluster::{ClusterState, Command, Level, Member, MemberState, NodeId, Owners, place};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -171,8 +171,11 @@ fn understood(core: &Core, state: &ClusterState) -> Option<Command> {
 /// At most one change: each is a commit, or two.
 async fn change_membership(core: &Core, state: &ClusterState, view: &ConsensusView) -> Result<(), ConsensusError> {
     let follows = |id: &NodeId| view.voters.contains(id) || view.learners.contains(id);
-    if let Some(new) = state.members.values().find(|member| !follows(&member.id)) {
-        return core.consensus.add_learner(new.id, &new.addr).await;
+    // All at once: each change names all nodes, and goes to all of them.
+    let new = state.members.values().filter(|member| !follows(&member.id));
+    let new: BTreeMap<NodeId, String> = new.map(|member| (member.id, member.addr.clone())).collect();
+    if !new.is_empty() {
+        return core.consensus.add_learners(new).await;
     }
     let ready = ready(core, state, view);
     if let Some(voters) = next_voters(state, &view.voters, &ready).filter(|voters| can_agree(voters, &ready)) {
