@@ -1,7 +1,8 @@
 //! What the consensus keeps, made the beginning of another one.
 
 use super::log::{ENTRY, PURGED, decode, encode};
-use super::machine::{APPLIED, Applied, STATE};
+use super::machine::{APPLIED, Applied};
+use super::state_records::{put_state, state_of};
 use super::types::StoredMembership;
 use crate::cluster::disk::{Batch, Family, MetaDisk};
 use crate::cluster::forced_recovery::Beginning;
@@ -38,12 +39,12 @@ pub(crate) fn put_sole_voter(
     beginning: &Beginning,
     batch: &mut Batch,
 ) -> io::Result<()> {
-    let records: BTreeMap<_, _> = disk.load(Family::State)?.into_iter().collect();
-    let record = |key: &[u8]| {
-        let missing = || io::Error::other("this node has no state of the cluster to go on from");
-        records.get(key).ok_or_else(missing)
+    let records = disk.load(Family::State)?;
+    let applied = records.iter().find(|(key, _)| key == APPLIED);
+    let applied: Option<Applied> = applied.map(|(_, value)| decode(value)).transpose()?;
+    let (Some(applied), state @ Some(_)) = (applied, state_of(records)?) else {
+        return Err(io::Error::other("this node has no state of the cluster to go on from"));
     };
-    let (state, applied): (Option<ClusterState>, Applied) = (decode(record(STATE)?)?, decode(record(APPLIED)?)?);
     let member = state.as_ref().and_then(|state| state.member(own));
     let (Some(last), Some(addr)) = (applied.last, member.map(|member| member.addr.clone())) else {
         return Err(io::Error::other(
@@ -73,7 +74,7 @@ pub(crate) fn put_sole_voter(
         last: Some(last),
         membership: StoredMembership::new(Some(last), membership),
     };
-    batch.put(Family::State, STATE, encode(&state)?);
+    put_state(state.as_ref(), batch)?;
     batch.put(Family::State, APPLIED, encode(&applied)?);
     batch.delete_range(Family::Log, [ENTRY], [ENTRY + 1]);
     batch.put(Family::Log, PURGED, encode(&last)?);
@@ -160,19 +161,19 @@ pub(crate) fn put_before(
     let records = disk.load(Family::Node)?;
     let kept = records.iter().find(|(key, _)| key == BEFORE);
     let kept: Option<ClusterId> = kept.map(|(_, value)| decode(value)).transpose()?;
-    let mut state = None;
+    let mut of_state = Vec::new();
     for (key, value) in records.iter().filter(|_| kept == Some(consensus)) {
         let Some((byte, key)) = key.strip_prefix(BEFORE).and_then(<[u8]>::split_first) else {
             continue;
         };
         for (_, family) in KEPT.iter().filter(|(known, _)| known == byte) {
-            if (*family, key) == (Family::State, STATE) {
-                state = decode(value)?;
+            if *family == Family::State {
+                of_state.push((key.to_vec(), value.clone()));
             }
             batch.put(*family, key, value.clone());
         }
     }
-    Ok(state)
+    state_of(of_state)
 }
 
 /// Forgets votes, log and state: the node gets them from the leader, like a new one.

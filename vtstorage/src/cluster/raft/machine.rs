@@ -3,6 +3,7 @@
 
 use super::Reply;
 use super::log::{decode, encode, unknown};
+use super::state_records::{DAY, STATE, put_changes, state_of};
 use super::types::{Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIoError, StoredMembership, TypeConfig};
 use crate::cluster::disk::{Batch, Family, MetaDisk};
 use common::cluster::ClusterState;
@@ -14,7 +15,6 @@ use std::io::{self, Cursor};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-pub(super) const STATE: &[u8] = b"state";
 pub(super) const APPLIED: &[u8] = b"applied";
 
 /// How far the log was applied.
@@ -55,13 +55,15 @@ impl StateMachine {
     /// When the disk fails, or holds something else.
     pub(crate) fn open(disk: Arc<dyn MetaDisk>) -> io::Result<Self> {
         let mut machine = Machine::default();
-        for (key, value) in disk.load(Family::State)? {
+        let records = disk.load(Family::State)?;
+        for (key, value) in &records {
             match key.as_slice() {
-                STATE => machine.current.state = decode(&value)?,
-                APPLIED => machine.current.applied = decode(&value)?,
+                STATE | [DAY, ..] => {}
+                APPLIED => machine.current.applied = decode(value)?,
                 other => return Err(unknown(other)),
             }
         }
+        machine.current.state = state_of(records)?.map(Arc::new);
         let states = watch::Sender::new(machine.current.state.clone());
         let machine = Arc::new(Mutex::new(machine));
         Ok(Self { disk, machine, states })
@@ -83,7 +85,9 @@ impl StateMachine {
         let mut batch = Batch::default();
         batch.put(Family::State, APPLIED, encode(&next.applied)?);
         if state_changed {
-            batch.put(Family::State, STATE, encode(&next.state)?);
+            // The library makes one change at a time: it is what the disk holds.
+            let before = self.machine.lock().current.state.clone();
+            put_changes(before.as_deref(), next.state.as_deref(), &mut batch)?;
         }
         self.disk.commit(batch).await?;
         let state = next.state.clone();

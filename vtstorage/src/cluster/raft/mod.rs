@@ -13,6 +13,7 @@ mod recall;
 mod reply;
 mod restore;
 mod split_votes;
+mod state_records;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -22,6 +23,7 @@ pub use consensus::{ConsensusConfig, ConsensusError, ConsensusView};
 pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
 pub(crate) use recall::{put_next_vote, put_recalled};
 pub use reply::Reply;
+pub(crate) use restore::put_cluster;
 #[cfg(test)]
-pub(crate) use restore::record_of;
-pub(crate) use restore::{put_cluster, state_of};
+pub(crate) use state_records::record_of;
+pub(crate) use state_records::state_of;

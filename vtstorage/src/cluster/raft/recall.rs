@@ -2,7 +2,8 @@
 //! gave, and commands that it confirmed.
 
 use super::log::{ENTRY, LogStore, PURGED, VOTE, decode, encode};
-use super::machine::{APPLIED, Applied, STATE, StateMachine};
+use super::machine::{APPLIED, Applied, StateMachine};
+use super::state_records::put_state;
 use super::types::{Entry, LogId, Vote};
 use crate::cluster::disk::{Batch, Family, MetaDisk};
 use common::cluster::{ClusterState, NodeId};
@@ -40,7 +41,7 @@ pub(super) fn tell(log: &LogStore, machine: &StateMachine) -> io::Result<Vec<u8>
 pub(crate) fn put_recalled(disk: &dyn MetaDisk, own: NodeId, told: &[u8], batch: &mut Batch) -> io::Result<()> {
     let told: Told = decode(&zstd::bulk::decompress(told, MAX_STATE)?)?;
     if told.state.is_some() && told.applied.last > last_log(disk)? {
-        batch.put(Family::State, STATE, encode(&told.state)?);
+        put_state(told.state.as_deref(), batch)?;
         batch.put(Family::State, APPLIED, encode(&told.applied)?);
         batch.delete_range(Family::Log, [ENTRY], [ENTRY + 1]);
         batch.put(Family::Log, PURGED, encode(&told.applied.last)?);

@@ -1,9 +1,10 @@
 //! What the consensus keeps, made that of another cluster with the same members, which may be elsewhere.
 
 use super::log::{PURGED, VOTE, decode, encode, entry_key};
-use super::machine::{APPLIED, Applied, STATE};
+use super::machine::{APPLIED, Applied};
+use super::state_records::STATE;
 use super::types::Vote;
-use crate::cluster::disk::{Batch, Family, MetaDisk, Record};
+use crate::cluster::disk::{Batch, Family, MetaDisk};
 use crate::cluster::moved_members::outdated;
 use common::cluster::{ClusterId, ClusterState, NodeId};
 use std::io;
@@ -11,21 +12,6 @@ use std::io;
 /// The snapshots of a backup are made one after another, with elections in between perhaps. The restored cluster's terms begin
 /// after all that any of its nodes has seen, so that no two leaders have the same one.
 const TERMS_DURING_A_BACKUP: u64 = 1_000;
-
-/// The cluster's state among these records, if it is there.
-///
-/// # Errors
-/// When it is something else.
-pub(crate) fn state_of(records: Vec<Record>) -> io::Result<Option<ClusterState>> {
-    let state = records.into_iter().find(|(key, _)| key == STATE);
-    state.map_or(Ok(None), |(_, value)| decode(&value))
-}
-
-/// The record of a cluster's state.
-#[cfg(test)]
-pub(crate) fn record_of(state: &ClusterState) -> io::Result<Record> {
-    Ok((STATE.to_vec(), encode(state)?))
-}
 
 /// Has the state on `disk` be that of `cluster`, and forgets the log that led to it: whoever joins later would make the old
 /// cluster of it. The node `own` follows nobody until there is an election, and calls no member where it was.
