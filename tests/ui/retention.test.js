@@ -37,7 +37,7 @@ before(async () => {
   await post('/v1/traces', request(spans));
   await post('/internal/force_flush', '');
   const token = (await readFile(join(folder, 'operator.token'), 'utf8')).trim();
-  await post('/select/retention/set', JSON.stringify({ rules: RULES }), { Authorization: `Bearer ${token}` });
+  await post('/select/retention/set', JSON.stringify({ rules: RULES, force: true }), { Authorization: `Bearer ${token}` });
   const latest = Date.now() + 60_000;
   while (!(await (await fetch(`${server.url}/select/retention`)).text()).includes('"thinned"')) {
     assert.ok(Date.now() < latest, 'the day is not thinned');
@@ -53,7 +53,8 @@ after(() =>
 
 test('the status leads to the days, which fit on a phone', async () => {
   const page = await browser.page(`${server.url}/ui/status`, { width: 375 });
-  await page.getByRole('link', { name: '1 whole, 1 thinned' }).click();
+  await page.getByText('1 whole, 1 thinned').waitFor();
+  await page.getByRole('link', { name: '2 days' }).click();
   const row = page.getByRole('row', { name: new Date(OLD).toISOString().slice(0, 10) });
   assert.match((await row.textContent()) ?? '', /Thinned3.*\d\.\d\dthinned from 30 spans, can be undone until/);
   await page.getByText('Traces that a rule finds stay (<b>errors</b>). All other traces are deleted.').waitFor();

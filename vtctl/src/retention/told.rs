@@ -60,7 +60,7 @@ impl Display for Overview {
             None => writeln!(f, "There are no keep rules: no day is thinned.")?,
         }
         if let Some(BucketInUse { url, after_days }) = &self.bucket {
-            writeln!(f, "Days move to {url} {after_days} days after their end.")?;
+            writeln!(f, "Days move to the bucket {after_days} days after their end ({url}).")?;
         }
         if let Some(day) = &self.closed_before {
             writeln!(f, "Days before {day} take no more spans.")?;

@@ -8,12 +8,11 @@ import { onClock } from '../shared/settings.js';
 import { numeric, table } from '../shared/table.js';
 import { fromMs, when, zone } from '../shared/time.js';
 import { money, size } from '../usage/words.js';
+import { KINDS } from './kinds.js';
 
 /** @typedef {import('./types.js').Overview} Overview */
 /** @typedef {import('./types.js').Day} Day */
 /** @typedef {import('./types.js').Size} Size */
-
-const KINDS = { whole: 'Whole', thinned: 'Thinned', bucket: 'In the bucket' };
 
 /** @param {HTMLElement} root @param {import('../shared/types.js').Page} page */
 export function open(root, { signal }) {
@@ -70,7 +69,7 @@ function policy({ rules, bucket, closed_before: closed }) {
     rules
       ? `Days are thinned ${counted(rules.full_days, 'day')} after their end. ${found}${rest}`
       : 'There are no keep rules, so no day is thinned. "vtctl retention try" says what rules would save.',
-    bucket && `Days move to ${bucket.url} ${counted(bucket.after_days, 'day')} after their end.`,
+    bucket && `Days move to the bucket ${counted(bucket.after_days, 'day')} after their end (${bucket.url}).`,
     closed && `Days before ${closed} take no more spans.`,
   ]
     .filter(Boolean)

@@ -1,6 +1,6 @@
 // The answer to `/select/retention`.
 
-export type KeptAs = 'whole' | 'thinned' | 'bucket';
+export type KeptAs = 'whole' | 'thinned' | 'bucket' | 'thinned_in_bucket';
 
 export interface Size {
   spans: number;

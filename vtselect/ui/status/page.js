@@ -1,5 +1,6 @@
 // Status: whether the store is well. It changes nothing: orders are given with vtctl.
 
+import { KINDS } from '../retention/kinds.js';
 import { link } from '../shared/address.js';
 import { json } from '../shared/api.js';
 import { fill, icon, make } from '../shared/dom.js';
@@ -17,6 +18,8 @@ import { money, size as decimalSize } from '../usage/words.js';
 /** @typedef {import('../shared/dom.js').Child} Child */
 
 const EVERY = 10_000;
+/** The sizes of days are a query of all storage nodes, and change slowly. */
+const DAYS_EVERY = 60_000;
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, { signal }) {
@@ -28,21 +31,32 @@ export function open(root, { signal }) {
    * @type {Status['spans_per_second'] | undefined}
    */
   let coming;
-  const show = (/** @type {boolean} */ isAfterPause) =>
-    void part.show(read, ({ status, days }, body) => {
+  /** @type {Overview | null} */
+  let days = null;
+  /** @type {(() => void) | undefined} */
+  let drawAgain;
+  const read = async (/** @type {AbortSignal} */ stop) => /** @type {Status} */ ((await json('ui/status', {}, { signal: stop })).value);
+  const show = async (/** @type {boolean} */ isAfterPause) => {
+    drawAgain = undefined;
+    await part.show(read, (status, body) => {
       if (isAfterPause) coming = status.spans_per_second;
-      draw(body, status, days, coming);
+      drawAgain = () => draw(body, status, days, coming);
+      drawAgain();
     });
-  show(false);
+  };
+  // Apart from the rest, which is needed most when queries wait or fail.
+  const readDays = async () => {
+    days = (await json('retention', {}, { signal }).catch(() => null))?.value ?? null;
+    if (days) drawAgain?.();
+  };
+  void show(false);
+  void readDays();
   onClock(() => show(false), signal);
-  const again = setInterval(() => document.visibilityState === 'visible' && show(true), EVERY);
-  signal.addEventListener('abort', () => clearInterval(again));
-}
-
-/** That days cannot be told of takes nothing else away. @param {AbortSignal} signal @returns {Promise<{ status: Status, days: Overview | null }>} */
-async function read(signal) {
-  const [status, days] = await Promise.all([json('ui/status', {}, { signal }), json('retention', {}, { signal }).catch(() => null)]);
-  return { status: status.value, days: days?.value ?? null };
+  const timers = [
+    setInterval(() => document.visibilityState === 'visible' && show(true), EVERY),
+    setInterval(() => document.visibilityState === 'visible' && readDays(), DAYS_EVERY),
+  ];
+  signal.addEventListener('abort', () => timers.forEach(clearInterval));
 }
 
 /** @param {HTMLElement} body @param {Status} status @param {Overview | null} days @param {number | null | undefined} coming Spans per second, once they are measured */
@@ -109,10 +123,11 @@ function bin({ first_day: first, last_day: last, spans, bytes: size, until }, is
 }
 
 /** @param {Overview} days */
-function keptAs({ kinds, total, currency }) {
-  const each = kinds.map(({ kept, days }) => `${count(days)} ${kept === 'bucket' ? 'in the bucket' : kept}`);
-  const cost = total.monthly_cost === null ? '' : `, ${money(total.monthly_cost)} ${currency} a month`;
-  return figure('Days', make('a', { href: link('retention') }, each.join(', ')), decimalSize(total.disk_bytes + total.bucket_bytes) + cost);
+function keptAs({ days, kinds, total, currency }) {
+  const each = kinds.map((kind) => `${count(kind.days)} ${KINDS[kind.kept].toLowerCase()}`);
+  const cost = total.monthly_cost === null ? '' : ` for ${money(total.monthly_cost)} ${currency} a month`;
+  const all = make('a', { href: link('retention') }, counted(days.length, 'day'));
+  return figure('Stored', [all, small(` in ${decimalSize(total.disk_bytes + total.bucket_bytes)}${cost}`)], each.join(', '));
 }
 
 /** Of a cluster. @param {Status} status */
