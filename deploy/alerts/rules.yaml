@@ -210,8 +210,8 @@ groups:
         # Days wait for a while when rules are new, but then they get fewer.
         expr: >-
           min_over_time(vt_thinning_failing[1h]) > 0 and vt_thinning_failing offset 1h > 0
-          or min_over_time(vt_thinning_days_waiting[12h]) > 0 and vt_thinning_days_waiting offset 12h > 0
-          and resets(vt_thinning_days_waiting[12h]) == 0
+          or min_over_time(vt_thinning_partitions_waiting[12h]) > 0 and vt_thinning_partitions_waiting offset 12h > 0
+          and resets(vt_thinning_partitions_waiting[12h]) == 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not thin days that are due: its disk fills faster than planned"
@@ -226,8 +226,8 @@ groups:
       - alert: VtBucketBehind
         # A day that was thinned waits until that can no longer be undone.
         expr: >-
-          min_over_time(vt_bucket_days_waiting[1d]) > 0 and vt_bucket_days_waiting offset 1d > 0
-          and resets(vt_bucket_days_waiting[1d]) == 0
+          min_over_time(vt_bucket_partitions_waiting[1d]) > 0 and vt_bucket_partitions_waiting offset 1d > 0
+          and resets(vt_bucket_partitions_waiting[1d]) == 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has days that are due for the bucket, and none has moved for a day"

@@ -243,11 +243,11 @@ tests:
   - name: days that are thinned and moved one by one, and days that are not
     interval: 5m
     input_series:
-      - {series: 'vt_thinning_days_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
-      - {series: 'vt_thinning_days_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
+      - {series: 'vt_thinning_partitions_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
+      - {series: 'vt_thinning_partitions_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
       - {series: 'vt_thinning_failing{job="vt",instance="s3"}', values: '0x10 1x20 0x280'}
-      - {series: 'vt_bucket_days_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
-      - {series: 'vt_bucket_days_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
+      - {series: 'vt_bucket_partitions_waiting{job="vt",instance="s1"}', values: '0x10 3x100 2x100 1x100'}
+      - {series: 'vt_bucket_partitions_waiting{job="vt",instance="s2"}', values: '0x10 1x300'}
       - {series: 'vt_bucket_failing{job="vt",instance="s2"}', values: '0x10 1x300'}
     alert_rule_test:
       - {eval_time: 90m, alertname: VtThinningStuck}

@@ -105,6 +105,22 @@ STORAGE: Row = ("Storage", [
      (now("vt_damaged_blocks"), "{{instance}} damaged blocks"),
      (now("vt_quarantined_records_total"), "{{instance}} unreadable records")),
 ])  # fmt: skip
+OLD_DAYS: Row = ("Thinning and the bucket", [
+    ("Days that wait", "Old enough to be thinned or moved. They should come down to 0 each day", COUNT,
+     (now("vt_thinning_partitions_waiting"), "{{instance}} to be thinned"),
+     (now("vt_bucket_partitions_waiting"), "{{instance}} to be moved"),
+     (now("vt_bucket_partitions_to_thin"), "{{instance}} to be thinned in the bucket")),
+    ("Thinning and moves that fail", "Every line should be at 0. `vtctl retention` says why not", COUNT,
+     (now("vt_thinning_failing"), "{{instance}} thinning"), (now("vt_bucket_failing"), "{{instance}} bucket")),
+    ("Spans deleted by thinning", "When a day can no longer be undone, and the thinned copy after an undo. Each copy counts", SPANS_PER_SECOND,
+     (rate("vt_edition_rows_deleted_total", "instance"), "{{instance}}")),
+    ("Size in the bucket", "Of all days there", BYTES, (now("vt_bucket_stored_bytes", "job", how="max"), "{{job}}")),
+    ("Requests to the bucket", "By kind, and those that failed", PER_SECOND,
+     (or_none(rate("vt_bucket_requests_total", "kind"), "kind"), "{{kind}}"),
+     (rate("vt_bucket_errors_total", "kind"), "{{kind}} failed")),
+    ("Price of these requests, per hour", "By --bucket.pricePerMillionReads and --bucket.pricePerMillionWrites", COUNT,
+     (or_none(f"{rate('vt_bucket_price_millionths_total', 'instance')} * 3600 / 1e6", "instance"), "{{instance}}")),
+])  # fmt: skip
 REPLICATION: Row = ("Replication", [
     ("Slots with too few copies", "As each storage node sees it. Should be 0", COUNT,
      (now("vt_cluster_under_replicated_slots", how="max"), "{{instance}}")),
@@ -169,11 +185,11 @@ PROCESS: Row = ("Processes", [
 ])  # fmt: skip
 
 DASHBOARDS = {
-    "vt-single": ("vt: single node", "vtsingle", [INGESTION, ERRORS, LATENCY, STORAGE, PROCESS]),
+    "vt-single": ("vt: single node", "vtsingle", [INGESTION, ERRORS, LATENCY, STORAGE, OLD_DAYS, PROCESS]),
     "vt-cluster": (
         "vt: cluster",
         "vt(insert|storage|select)",
-        [INGESTION, ERRORS, LATENCY, STORAGE, REPLICATION, MOVES, RAFT, PROCESS],
+        [INGESTION, ERRORS, LATENCY, STORAGE, OLD_DAYS, REPLICATION, MOVES, RAFT, PROCESS],
     ),
 }
 DATA_SOURCE = {"type": "prometheus", "uid": "${datasource}"}

@@ -118,12 +118,19 @@ def misuse(insert, select):
     assert get(select.addr, "/select/logsql/query?query=(")[0] == 400
 
 
+def bucket_in(directory):
+    """Flags for a bucket: some metrics are there only with one."""
+    (directory / "bucket").mkdir(exist_ok=True)
+    return [f"--bucket.url=file://{directory}/bucket", "--bucket.after=3d"]
+
+
 @pytest.fixture(scope="session")
 def single(tmp_path_factory):
     """A single node that has taken and given spans."""
     directory = tmp_path_factory.mktemp("single")
     (port,) = free_ports(1)
-    node = Node("vtsingle", directory, port, "--otlpGRPCListenAddr=127.0.0.1:0", f"--storageDataPath={directory}/data")
+    flags = ["--otlpGRPCListenAddr=127.0.0.1:0", f"--storageDataPath={directory}/data", *bucket_in(directory)]
+    node = Node("vtsingle", directory, port, *flags)
     try:
         node.wait_until_ready()
         use(node, node)
@@ -149,6 +156,7 @@ def cluster(tmp_path_factory):
             f"--cluster.peers={peers}",
             f"--cluster.advertiseAddr={HOST}:{port}",
             "--replicationFactor=2",
+            *bucket_in(directory),
         )
         for port in ports[:3]
     ]
