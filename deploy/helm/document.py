@@ -63,6 +63,7 @@ BY_NAME: dict[str, Json] = {
     "otlpGRPCPort": PORT,
     "tag": TEXT_OR_NUMBER,
     "gigabytePrice": TEXT_OR_NUMBER,
+    "bucketGigabytePrice": TEXT_OR_NUMBER,
     "retentionPeriod": {"type": ["string", "integer"]},
     "retentionDiskSpaceUsage": TEXT_OR_NUMBER,
     "retentionMaxDiskUsagePercent": TEXT_OR_NUMBER,

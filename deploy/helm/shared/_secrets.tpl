@@ -60,7 +60,7 @@ the flag */}}
 {{- if $secrets.cluster }}{{ $_ := set $flags "cluster.secretFile" "/etc/vt/cluster/secret" }}{{ end -}}
 {{- range $name, $flag := include "vt.files" . | fromJson }}{{ $_ := set $flags $flag (printf "/etc/vt/%s/%s.toml" $name $name) }}{{ end -}}
 {{- if has .name (list "server" "vtselect") -}}
-{{- range $name, $value := pick .root.Values.usage "gigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
+{{- range $name, $value := pick .root.Values.usage "gigabytePrice" "bucketGigabytePrice" "currency" }}{{ with $value }}{{ $_ := set $flags (printf "usage.%s" $name) . }}{{ end }}{{ end -}}
 {{- end -}}
 {{- if has .name (list "server" "vtstorage") -}}
 {{- range $name, $value := omit .root.Values.bucket "secretName" }}{{ with $value }}{{ $_ := set $flags (printf "bucket.%s" $name) . }}{{ end }}{{ end -}}

@@ -90,6 +90,8 @@ prices:
 usage:
   # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/usage.md), such as `0.08`. Default: bytes only
   gigabytePrice: ""
+  # -- The same of a gigabyte in the bucket, such as `0.023`
+  bucketGigabytePrice: ""
   # -- Its currency, such as `EUR`. Default: that of the flag `--usage.currency`
   currency: ""
 
