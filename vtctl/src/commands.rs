@@ -215,7 +215,7 @@ pub(crate) enum Command {
     ///   vtctl retention --addr vtselect:10471
     ///   vtctl retention try keep.toml --addr vtselect:10471
     ///   vtctl retention set keep.toml --addr vtselect:10471 --yes
-    ///   vtctl retention undo 2026-12-20 --addr vtselect:10471
+    ///   vtctl retention undo all --addr vtselect:10471
     #[command(verbatim_doc_comment)]
     Retention(RetentionArguments),
     /// Try a file of rules for --mask.config before it is switched on
@@ -279,6 +279,17 @@ pub(crate) enum RepairAction {
     /// Without --yes, only says what would happen.
     #[command(verbatim_doc_comment)]
     AcceptLoss,
+    /// Get past objects of a day in the bucket that are missing or damaged
+    ///
+    /// Until then, queries that need them fail, and no erasure ends. A day that the disks still have is moved once more.
+    /// Of any other, the spans in these objects are given up. --addr names a storage node or a vtsingle.
+    ///
+    /// Without --yes, only says what would happen.
+    #[command(verbatim_doc_comment)]
+    Bucket {
+        /// As in the error, such as 2026-03-14
+        day: String,
+    },
 }
 
 #[derive(Subcommand, Debug)]

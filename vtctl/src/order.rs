@@ -149,6 +149,7 @@ fn remove(node: &str) -> Request {
 /// `node` is given where there is no `action`.
 fn repair(action: Option<&RepairAction>, node: &str) -> Request {
     let (body, in_general) = match action {
+        Some(RepairAction::Bucket { day }) => return with_yes("/cluster/bucket", &json!({ "repair": day }), None),
         Some(RepairAction::Majority) => (json!({ "majority": true }), None),
         Some(RepairAction::AcceptLoss) => (
             json!({ "accept_loss": true }),
@@ -219,6 +220,7 @@ mod tests {
             ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),
             ("repair accept-loss", "/cluster/repair", r#"{"accept_loss":true}"#),
             ("repair majority", "/cluster/repair", r#"{"majority":true}"#),
+            ("repair bucket 2026-03-14", "/cluster/bucket", r#"{"repair":"2026-03-14"}"#),
             (
                 "settings replication_factor=3",
                 "/cluster/settings",

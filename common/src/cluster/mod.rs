@@ -45,8 +45,8 @@ pub use plan::repair::plan_repair;
 pub use slots::SlotSet;
 pub use state::bin::{Bin, BinTime, Lot, Stay};
 pub use state::bucket::{
-    BucketChange, BucketDays, BucketHome, BucketJob, BucketReport, Copied, DayOrigin, MovedDay, MovedRun, MovedSize,
-    Moving,
+    BucketChange, BucketDays, BucketHome, BucketJob, BucketReport, BucketTask, Copied, DayOrigin, MovedDay, MovedRun,
+    MovedSize, Moving, ThinnedRuns,
 };
 pub use state::command::Command;
 pub use state::duty::Duty;

@@ -14,15 +14,21 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 impl Bucket {
-    /// Records that a day consists of these runs, and deletes all else that the owner has written of it up to the writer's
-    /// generation. Later generations stay, so who acts on old news deletes nothing that is needed. Gives the number of deleted
+    /// Records that a day consists of these runs, and deletes all but them and `also_kept` that the owner has written of it up to the
+    /// writer's generation. Later generations stay, so who acts on old news deletes nothing that is needed. Gives the number of deleted
     /// objects. It can be repeated.
     ///
     /// # Errors
     /// When the bucket fails, or lacks something of the runs: then nothing is deleted.
-    pub async fn settle(&self, writer: &Writer, day: u32, runs: &[Run]) -> Result<usize, BucketError> {
+    pub async fn settle(
+        &self,
+        writer: &Writer,
+        day: u32,
+        runs: &[Run],
+        also_kept: &[Run],
+    ) -> Result<usize, BucketError> {
         let folder = paths::folder(&writer.owner, day)?;
-        let mut needed = self.objects_of(day, runs).await?;
+        let mut needed = self.objects_of(day, &[runs, also_kept].concat()).await?;
         let listed: BTreeSet<String> = self.client.objects(&folder).await?.into_iter().collect();
         if let Some(lost) = needed.difference(&listed).find(|name| name.starts_with(&folder)) {
             return Err(BucketError::Missing(lost.clone()));
@@ -39,17 +45,17 @@ impl Bucket {
         .await
     }
 
-    /// Deletes all that an owner has written of a day.
+    /// Deletes all that an owner has written of a day, up to the writer's generation.
     ///
     /// # Errors
     /// When the bucket fails. What is left is deleted by the next call.
-    pub async fn delete_day(&self, owner: &str, day: u32) -> Result<(), BucketError> {
-        let folder = paths::folder(owner, day)?;
+    pub async fn delete_day(&self, writer: &Writer, day: u32) -> Result<(), BucketError> {
+        let folder = paths::folder(&writer.owner, day)?;
         let listed = self.client.objects(&folder).await?.into_iter();
         // Records first: nobody is to adopt half a day.
         let (records, rest) = listed.partition(|name| paths::parse(name).is_some_and(|(_, kind)| kind == paths::DAY));
-        self.sweep(&folder, records, u64::MAX).await?;
-        self.sweep(&folder, rest, u64::MAX).await.map(drop)
+        self.sweep(&folder, records, writer.generation).await?;
+        self.sweep(&folder, rest, writer.generation).await.map(drop)
     }
 
     /// The days that an owner has anything of, ascending.

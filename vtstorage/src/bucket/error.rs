@@ -26,6 +26,11 @@ pub enum BucketError {
 }
 
 impl BucketError {
+    /// Whether the bucket has answered, and an object is missing or damaged.
+    pub fn is_loss(&self) -> bool {
+        matches!(self, Self::Missing(_) | Self::Damaged { .. })
+    }
+
     pub(super) fn damaged(name: &str, why: impl Into<String>) -> Self {
         Self::Damaged {
             name: name.to_owned(),

@@ -55,6 +55,24 @@ impl Bucket {
     }
 }
 
+impl Work {
+    /// The key of each trace of an object, with the number of a block that has it.
+    pub(super) fn index(&self, entry: &ObjectEntry) -> Result<Vec<(u64, usize)>, BucketError> {
+        let (index, mut entries) = (self.wait(self.client.piece(&entry.name, entry.index))?, Vec::new());
+        for (_, page) in &entry.traces {
+            entries.extend(entries_of(&page.cut(&entry.name, &index, entry.index.offset)?));
+        }
+        Ok(entries)
+    }
+
+    /// The numbers of an object's blocks that have a trace with one of these keys, which ascend.
+    pub(super) fn blocks_with(&self, entry: &ObjectEntry, keys: &[u64]) -> Result<BTreeSet<usize>, BucketError> {
+        let entries = self.index(entry)?.into_iter();
+        let listed = entries.filter(|(key, _)| keys.binary_search(key).is_ok());
+        Ok(listed.map(|(_, block)| block).collect())
+    }
+}
+
 /// A [`Removal`] made ready.
 struct Sieve {
     day: u32,
@@ -112,12 +130,7 @@ impl Sieve {
         let of_tenants = blocks.filter(|(_, block)| self.tenants.iter().any(|tenant| block.has(*tenant)));
         let mut suspects: BTreeSet<usize> = of_tenants.map(|(number, _)| number).collect();
         if !self.keys.is_empty() {
-            let index = work.wait(work.client.piece(&entry.name, entry.index))?;
-            for (_, page) in &entry.traces {
-                let page = page.cut(&entry.name, &index, entry.index.offset)?;
-                let listed = entries_of(&page).filter(|(key, _)| self.keys.binary_search(key).is_ok());
-                suspects.extend(listed.map(|(_, block)| block));
-            }
+            suspects.extend(work.blocks_with(entry, &self.keys)?);
         }
         Ok(suspects)
     }

@@ -19,7 +19,7 @@ pub(super) struct Stock<'a> {
     /// 0 where days are deleted at once
     pub(super) bin_period: Period,
     pub(super) is_cluster: bool,
-    /// There are days in a bucket, which `spans_of` counts whole
+    /// Days move to a bucket, where `spans_of` counts them whole
     pub(super) has_bucket: bool,
     /// Those with days of their own
     pub(super) tenants: Arc<ListedTenants>,
@@ -34,7 +34,7 @@ impl<'a> Stock<'a> {
             bin: engine.bin(),
             bin_period: engine.bin_period(),
             is_cluster: false,
-            has_bucket: !engine.bucket_days().days.is_empty(),
+            has_bucket: engine.uses_bucket(),
             tenants: engine.listed_tenants(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
@@ -49,7 +49,7 @@ impl<'a> Stock<'a> {
                 false => Period::from_secs(0),
             },
             is_cluster: true,
-            has_bucket: !state.bucket.days.is_empty(),
+            has_bucket: !state.bucket.days.is_empty() || engine.uses_bucket(),
             tenants: state.tenants.clone(),
             spans_of: Box::new(|days| engine.spans_of(&days)),
         }
@@ -67,7 +67,7 @@ impl<'a> Stock<'a> {
     /// Of a limit of the disk that leaves room from this day on.
     pub(super) fn of_limit(&self, day: u32) -> String {
         if self.has_bucket {
-            return "No day is deleted for it while there are days in the bucket. A lower --bucket.after makes room."
+            return "No day is deleted for it while days move to a bucket. A lower --bucket.after makes room."
                 .into();
         }
         let losing = self.named(|own| own.policy.retention_days.is_some() && own.first_day < day);

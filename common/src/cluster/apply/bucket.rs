@@ -6,8 +6,8 @@
 use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::Refused;
 use crate::cluster::{
-    BucketChange, BucketDays, BucketHome, BucketJob, ClusterState, Copied, DayOrigin, MovedDay, Moving, NodeId, Slot,
-    SlotSet,
+    BucketChange, BucketDays, BucketHome, BucketJob, BucketTask, ClusterState, Copied, DayOrigin, Keeping, MovedDay,
+    Moving, NodeId, Slot, SlotSet,
 };
 use crate::date::Date;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +15,16 @@ use std::sync::Arc;
 
 #[cfg(test)]
 mod tests;
+mod thinning;
 
 /// What [`BucketDays`] has to know of the cluster, or of a store that is alone.
 #[derive(Clone, Debug)]
 pub struct BucketFacts {
     /// Of the state after the change
     pub version: u64,
+    /// 0 where there is none yet
+    pub today: u32,
+    pub keeping: Arc<Keeping>,
     /// The first day that any tenant keeps, be it in a bin
     pub first_day: u32,
     /// As [`ClusterState::final_before`]
@@ -35,6 +39,8 @@ impl BucketFacts {
     pub fn of(state: &ClusterState) -> Self {
         Self {
             version: state.version + 1,
+            today: state.today.unwrap_or_default(),
+            keeping: state.keeping.clone(),
             first_day: state.gone_before(),
             final_before: state.final_before(),
             erasure: state.erasures.0.last().map_or(0, |last| last.number),
@@ -48,7 +54,7 @@ pub(super) fn change(state: &mut ClusterState, change: &BucketChange) -> Result<
     let changed = Arc::make_mut(&mut state.bucket).apply(change, &facts);
     let changed = changed.map_err(Refused::BadBucket)?;
     if changed {
-        Arc::make_mut(&mut state.keeping).leave_before(state.bucket.begun_before());
+        Arc::make_mut(&mut state.keeping).follow_bucket(change, &state.bucket);
     }
     Ok(when(changed, Event::BucketChanged))
 }
@@ -67,13 +73,23 @@ pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
                 | Event::ErasuresChanged
         )
     };
-    if state.bucket.moving().is_some() && events.iter().any(disturbs) {
+    // Closing days begins an epoch, but moves nothing. It happens each midnight, and a move may take longer than a day.
+    let closes = events.first() == Some(&Event::KeepingChanged);
+    if state.bucket.moving().is_some() && !closes && events.iter().any(disturbs) {
         Arc::make_mut(&mut state.bucket).job = None;
     }
 }
 
+fn given_up() -> String {
+    "the attempt was given up".to_owned()
+}
+
+fn not_there(day: u32) -> String {
+    format!("{} is not in the bucket", Date(day))
+}
+
 impl BucketDays {
-    /// Whether anything has changed.
+    /// Whether anything has changed. If so, [`Keeping::follow_bucket`] is to be called next.
     ///
     /// # Errors
     /// Says why not; nothing has changed.
@@ -83,23 +99,38 @@ impl BucketDays {
             BucketChange::Home(home) => next.settle_in(home),
             BucketChange::BeginMove {
                 generation,
+                token,
                 day,
                 due_before,
                 parts,
             } => {
                 let moving = self.plan(*day, *due_before, parts, facts)?;
-                next.begin(*generation, Some(moving), facts)?;
+                next.begin(*generation, *token, BucketTask::Move(moving), facts)?;
             }
             BucketChange::Copied(copied) => next.copied(copied, facts)?,
             BucketChange::GiveUp { generation, why } => next.give_up(*generation, why.clone()),
-            BucketChange::BeginRewrite { generation } => next.begin(*generation, None, facts)?,
+            BucketChange::BeginRewrite { generation, token } => {
+                next.begin(*generation, *token, BucketTask::Rewrite, facts)?;
+            }
             BucketChange::Put { generation, day, moved } => next.put(*generation, *day, moved, facts)?,
             BucketChange::EndRewrite { generation } => {
-                next.erased = self.job_of(*generation, false)?.erasure;
+                next.erased = self.rewrite_of(*generation)?.erasure;
                 next.job = None;
             }
+            BucketChange::BeginThinning { generation, token, day } => {
+                self.ensure_due(*day, self.job.is_none(), facts)?;
+                next.begin(*generation, *token, BucketTask::Thin { day: *day }, facts)?;
+            }
+            BucketChange::Thinned(thinned) => next.add_thinned(thinned, facts)?,
+            BucketChange::ThinAgain { generation, day } => next.drop_thinned(*generation, *day)?,
+            BucketChange::MoveAgain { day, why } => next.move_again(*day, why, facts)?,
+            BucketChange::Repair { day } => next.repair(*day)?,
+            BucketChange::Rewind => next.rewind(facts),
             BucketChange::Release { before } => next.release(*before)?,
-            BucketChange::Forget => next.days = next.days.split_off(&facts.first_day),
+            BucketChange::Forget => {
+                next.days = next.days.split_off(&facts.first_day);
+                next.to_repair = next.to_repair.split_off(&facts.first_day);
+            }
             BucketChange::Inherit { days, store } => next.inherit(days, store)?,
         }
         let changed = next != *self;
@@ -141,24 +172,30 @@ impl BucketDays {
             awaited: facts.holders.clone()?.iter().map(part_of).collect(),
             runs: Vec::new(),
             digests: BTreeMap::new(),
+            differing: SlotSet::new(),
             // Nodes tell of earlier ones.
             next_day: before,
         })
     }
 
-    fn begin(&mut self, generation: u64, moving: Option<Moving>, facts: &BucketFacts) -> Result<(), String> {
+    fn begin(&mut self, generation: u64, token: u64, task: BucketTask, facts: &BucketFacts) -> Result<(), String> {
         if self.home.is_none() || generation != self.generation + 1 {
             return Err("something else has begun to write to the bucket".to_owned());
         }
         let erasure = facts.erasure;
-        (self.generation, self.job) = (generation, Some(BucketJob { erasure, moving }));
+        (self.generation, self.token) = (generation, token);
+        self.job = Some(BucketJob { erasure, task });
         Ok(())
     }
 
-    fn job_of(&self, generation: u64, is_move: bool) -> Result<&BucketJob, String> {
-        let is_meant = |job: &&BucketJob| generation == self.generation && job.moving.is_some() == is_move;
-        let job = self.job.as_ref().filter(is_meant);
-        job.ok_or_else(|| "the attempt was given up".to_owned())
+    fn job_of(&self, generation: u64) -> Result<&BucketJob, String> {
+        let job = self.job.as_ref().filter(|_| generation == self.generation);
+        job.ok_or_else(given_up)
+    }
+
+    fn rewrite_of(&self, generation: u64) -> Result<&BucketJob, String> {
+        let job = Some(self.job_of(generation)?);
+        job.filter(|job| job.task == BucketTask::Rewrite).ok_or_else(given_up)
     }
 
     fn give_up(&mut self, generation: u64, why: Option<String>) {
@@ -166,29 +203,41 @@ impl BucketDays {
             && self.job.take().is_some()
             && let Some(why) = why
         {
-            let before = self.failures.as_ref().map_or(0, |(count, _)| *count);
-            self.failures = Some((before.saturating_add(1), why));
+            self.fail(why);
         }
     }
 
+    fn fail(&mut self, why: String) {
+        let before = self.failures.as_ref().map_or(0, |(count, _)| *count);
+        self.failures = Some((before.saturating_add(1), why));
+    }
+
     fn copied(&mut self, copied: &Copied, facts: &BucketFacts) -> Result<(), String> {
-        let mut job = self.job_of(copied.generation, true)?.clone();
-        let Some(moving) = &mut job.moving else { return Ok(()) };
+        let mut job = self.job_of(copied.generation)?.clone();
+        let BucketTask::Move(moving) = &mut job.task else {
+            return Err(given_up());
+        };
         if moving.awaited.remove(&copied.node).is_none() {
             return Ok(());
         }
-        match moving.add(copied) {
+        moving.add(copied);
+        // Only when all have told: then all slots that differ are known, and are evened out before one more attempt.
+        if !moving.awaited.is_empty() {
+            self.job = Some(job);
+            return Ok(());
+        }
+        self.differing = moving.differing.clone();
+        match moving.check() {
             Err(why) => self.give_up(copied.generation, Some(format!("{}: {why}", Date(moving.day)))),
-            Ok(()) if moving.awaited.is_empty() => self.show(moving, facts),
-            Ok(()) => self.job = Some(job),
+            Ok(()) => self.show(moving, facts),
         }
         Ok(())
     }
 
     fn show(&mut self, moving: &Moving, facts: &BucketFacts) {
         if !moving.runs.is_empty() {
-            let (runs, origin) = (moving.runs.clone(), DayOrigin::Own);
-            self.days.insert(moving.day, MovedDay { runs, origin });
+            let moved = MovedDay::new(moving.runs.clone(), DayOrigin::Own);
+            self.days.insert(moving.day, moved);
         }
         self.moved_before = moving.next_day.max(moving.day + 1);
         (self.job, self.failures) = (None, None);
@@ -203,16 +252,59 @@ impl BucketDays {
     }
 
     fn put(&mut self, generation: u64, day: u32, moved: &MovedDay, facts: &BucketFacts) -> Result<(), String> {
-        self.job_of(generation, false)?;
+        self.rewrite_of(generation)?;
         let is_same_day = self.days.get(&day).is_some_and(|known| known.origin == moved.origin);
         match &moved.origin {
             _ if is_same_day => {}
             // The disks have nothing of it, although it may be the newest.
             DayOrigin::Adopted(folder) if self.may_adopt(day, folder) => self.read_from_bucket(day + 1, facts),
-            _ => return Err(format!("{} is not in the bucket", Date(day))),
+            _ => return Err(not_there(day)),
         }
         self.days.insert(day, moved.clone());
+        self.to_repair.remove(&day);
         Ok(())
+    }
+
+    fn move_again(&mut self, day: u32, why: &str, facts: &BucketFacts) -> Result<(), String> {
+        if !self.is_on_disks(day) {
+            return Err(format!("{} is not both in the bucket and on the disks", Date(day)));
+        }
+        self.take_back(day, facts);
+        self.fail(format!("{}: {why}", Date(day)));
+        Ok(())
+    }
+
+    /// This day and later ones count as not moved. The disks have them, unless they are adopted or have no spans.
+    fn take_back(&mut self, from: u32, facts: &BucketFacts) {
+        if from >= self.moved_before {
+            return;
+        }
+        self.days
+            .retain(|day, of| *day < from || matches!(of.origin, DayOrigin::Adopted(_)));
+        self.to_repair.retain(|day| self.days.contains_key(day));
+        (self.moved_before, self.job) = (from, None);
+        self.read_before = self.read_before.min(from);
+        // Queries that have begun by another border begin anew.
+        self.earlier.clear();
+        self.forgotten = facts.version;
+    }
+
+    fn repair(&mut self, day: u32) -> Result<(), String> {
+        if !self.days.contains_key(&day) {
+            return Err(not_there(day));
+        }
+        // One that runs does not know of it, and would count it as done.
+        if self.to_repair.insert(day) && self.moving().is_none() {
+            self.job = None;
+        }
+        Ok(())
+    }
+
+    fn rewind(&mut self, facts: &BucketFacts) {
+        if let Some(from) = self.rewound(facts.today) {
+            self.take_back(from, facts);
+            self.on_disks_from = self.on_disks_from.min(from);
+        }
     }
 
     fn release(&mut self, before: u32) -> Result<(), String> {
@@ -251,21 +343,27 @@ impl BucketDays {
 
 impl Moving {
     /// Takes what a node has told, which is no longer awaited.
-    fn add(&mut self, copied: &Copied) -> Result<(), String> {
+    fn add(&mut self, copied: &Copied) {
         self.next_day = self.next_day.min(copied.next_day);
         self.runs.extend(copied.runs.iter().cloned());
         for (slot, digest) in &copied.digests {
-            let first = self.digests.entry(*slot).or_insert(*digest);
-            if first != digest {
-                return Err(format!(
-                    "of slot {slot}, node {} has {} spans, and another replica {} that are not the same",
-                    copied.node, digest.spans, first.spans
-                ));
+            if self.digests.entry(*slot).or_insert(*digest) != digest {
+                self.differing.insert(Slot(*slot));
             }
+        }
+    }
+
+    /// Once all have told.
+    fn check(&self) -> Result<(), String> {
+        if let Some(first) = self.differing.iter().next() {
+            let (count, first) = (self.differing.len(), first.0);
+            return Err(format!(
+                "the replicas of {count} slots differ, the first being {first}: each fetches what it lacks from the others"
+            ));
         }
         for (slot, digest) in &self.digests {
             let written = self.runs.iter().filter(|run| run.slots.contains(Slot(*slot))).count();
-            if written > 1 || (written == 0 && digest.spans > 0 && self.awaited.is_empty()) {
+            if written > 1 || (written == 0 && digest.spans > 0) {
                 return Err(format!("slot {slot} was written {written} times"));
             }
         }

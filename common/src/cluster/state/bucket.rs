@@ -3,8 +3,11 @@
 //! Days move in order, once they are closed and final. Each node writes some of its slots of a day, and tells what it has of all of them.
 //! With the last one that agrees, the day is in the bucket. The disks let go of it some time later, and always keep the newest such day:
 //! so a query of later days has the traces whole that began on it, without the bucket.
+//!
+//! A day that has moved whole is thinned in the bucket once it is due. It then has two editions for a while, as one on the disks has, and
+//! the same record in [`Keeping`] says which of them is shown.
 
-use crate::cluster::{NodeId, SlotDigest, SlotSet};
+use crate::cluster::{BinTime, KeepRules, Keeping, NodeId, SlotDigest, SlotSet, ThinStage, ThinnedDay};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,9 +31,15 @@ pub struct BucketDays {
     pub erased: u64,
     /// Counts the jobs. What a job writes bears its number, so that the objects of dead ones are known as such
     pub generation: u64,
+    /// Of the last job: a copy of this store that begins one of the same generation has another
+    pub token: u64,
     pub job: Option<BucketJob>,
     /// How many moves in a row have failed, and why the last one did
     pub failures: Option<(u32, String)>,
+    /// Slots of the next day whose replicas were found to differ: each fetches what it lacks before it tries again
+    pub differing: SlotSet,
+    /// Days that an operator has allowed to do without the objects that are lost
+    pub to_repair: BTreeSet<u32>,
 }
 
 /// Where a store writes. It deletes nowhere else.
@@ -44,8 +53,10 @@ pub struct BucketHome {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MovedDay {
-    /// No two have a slot in common
+    /// No two have a slot in common. Where there are two editions, these are the whole one
     pub runs: Vec<MovedRun>,
+    /// The thinned edition, for as long as the whole one is there, too
+    pub thinned: Option<Vec<MovedRun>>,
     pub origin: DayOrigin,
 }
 
@@ -75,8 +86,18 @@ pub struct MovedRun {
 pub struct BucketJob {
     /// The number of the last erasure when it began
     pub erasure: u64,
-    /// `None` where the leader writes days anew
-    pub moving: Option<Moving>,
+    pub task: BucketTask,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum BucketTask {
+    Move(Moving),
+    /// The leader writes days anew
+    Rewrite,
+    /// The leader makes the thinned edition of a day
+    Thin {
+        day: u32,
+    },
 }
 
 /// One attempt of all nodes at a day.
@@ -88,6 +109,8 @@ pub struct Moving {
     pub runs: Vec<MovedRun>,
     /// By slot, what its first replica has told
     pub digests: BTreeMap<u16, SlotDigest>,
+    /// Of which another replica has told something else
+    pub differing: SlotSet,
     /// No day between the two has spans, as far as nodes have told
     pub next_day: u32,
 }
@@ -104,6 +127,18 @@ pub struct Copied {
     pub next_day: u32,
 }
 
+/// The leader has written the thinned edition of a day, and read it back.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ThinnedRuns {
+    pub generation: u64,
+    pub day: u32,
+    pub runs: Vec<MovedRun>,
+    /// Those that it went by
+    pub rules: KeepRules,
+    /// Its `period` is for how long it can be undone
+    pub time: BinTime,
+}
+
 /// What may be asked of [`BucketDays`]. What names another generation than the present one is refused; a job begins with the next.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum BucketChange {
@@ -111,6 +146,7 @@ pub enum BucketChange {
     Home(BucketHome),
     BeginMove {
         generation: u64,
+        token: u64,
         day: u32,
         /// This day and later ones are too young
         due_before: u32,
@@ -121,12 +157,24 @@ pub enum BucketChange {
     Copied(Box<Copied>),
     /// Ends the job; a move has failed if it says why
     GiveUp { generation: u64, why: Option<String> },
-    /// Also while a day is moved: erasing goes first
-    BeginRewrite { generation: u64 },
+    /// Also while another job runs: erasing goes first
+    BeginRewrite { generation: u64, token: u64 },
     /// A day was written anew, or is adopted
     Put { generation: u64, day: u32, moved: MovedDay },
     /// No day has anything of the erasures that there were when it began
     EndRewrite { generation: u64 },
+    /// Of a day that is due
+    BeginThinning { generation: u64, token: u64, day: u32 },
+    /// Ends the job, and shows the thinned edition. Refused if the rules have changed meanwhile, or the day was spared
+    Thinned(Box<ThinnedRuns>),
+    /// While days are written anew: something of a day's thinned edition is lost, so the whole one is shown until there is another
+    ThinAgain { generation: u64, day: u32 },
+    /// Something of a day is lost that the disks still have: it is read from them, and moved once more with all later ones
+    MoveAgain { day: u32, why: String },
+    /// An operator gives up the objects of a day that are lost
+    Repair { day: u32 },
+    /// The day that age is counted from was set back: days that were passed over as they had no spans may get some
+    Rewind,
     /// The disks let go of earlier days
     Release { before: u32 },
     /// Days that have left all bins leave the bucket
@@ -148,6 +196,8 @@ pub struct BucketReport {
     /// The disks keep no earlier day
     pub on_disks_from: u32,
     pub moving: Option<u32>,
+    /// The day that is being thinned in the bucket
+    pub thinning: Option<u32>,
     /// Days with spans on this node that are old enough and not moved
     pub waiting: u32,
     /// What fails, or what a day that is old enough waits for
@@ -156,16 +206,52 @@ pub struct BucketReport {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct MovedSize {
+    /// Of the edition that is shown
     pub spans: u64,
     pub bytes: u64,
+    /// Of the other one, if there are two
+    pub hidden_bytes: u64,
+    /// It lies in another store's folder, where it is neither thinned nor deleted
+    pub is_foreign: bool,
 }
 
 impl MovedDay {
-    pub fn size(&self) -> MovedSize {
+    /// With one edition.
+    pub fn new(runs: Vec<MovedRun>, origin: DayOrigin) -> Self {
+        let thinned = None;
+        Self { runs, thinned, origin }
+    }
+
+    /// Of the whole edition, for as long as there is one.
+    pub fn spans(&self) -> u64 {
+        self.runs.iter().map(|run| run.spans).sum()
+    }
+
+    /// Of all its editions.
+    pub fn all_runs(&self) -> impl Iterator<Item = &MovedRun> {
+        self.runs.iter().chain(self.thinned.iter().flatten())
+    }
+
+    /// What queries read, by the day's record in [`Keeping`]. It is one edition also where that is older or newer than this.
+    pub fn shown(&self, record: Option<&ThinnedDay>) -> &[MovedRun] {
+        let is_thinned = record.is_some_and(ThinnedDay::is_shown);
+        self.thinned.as_ref().filter(|_| is_thinned).unwrap_or(&self.runs)
+    }
+
+    pub fn size(&self, record: Option<&ThinnedDay>) -> MovedSize {
+        let shown = self.shown(record);
+        let bytes = shown.iter().map(|run| run.bytes).sum();
         MovedSize {
-            spans: self.runs.iter().map(|run| run.spans).sum(),
-            bytes: self.runs.iter().map(|run| run.bytes).sum(),
+            spans: shown.iter().map(|run| run.spans).sum(),
+            bytes,
+            hidden_bytes: self.all_runs().map(|run| run.bytes).sum::<u64>() - bytes,
+            is_foreign: self.origin != DayOrigin::Own,
         }
+    }
+
+    /// Whether one of two editions is never shown again.
+    pub fn has_surplus(&self, record: Option<&ThinnedDay>) -> bool {
+        self.thinned.is_some() && !record.is_some_and(|of| matches!(of.stage, ThinStage::Undoable { .. }))
     }
 }
 
@@ -176,7 +262,41 @@ impl BucketDays {
     }
 
     pub fn moving(&self) -> Option<&Moving> {
-        self.job.as_ref()?.moving.as_ref()
+        match &self.job.as_ref()?.task {
+            BucketTask::Move(moving) => Some(moving),
+            BucketTask::Rewrite | BucketTask::Thin { .. } => None,
+        }
+    }
+
+    pub fn thinning(&self) -> Option<u32> {
+        match self.job.as_ref()?.task {
+            BucketTask::Thin { day } => Some(day),
+            BucketTask::Rewrite | BucketTask::Move(_) => None,
+        }
+    }
+
+    /// The days that are to be thinned in the bucket now, oldest first. No disk has them any more, and the day after each is in the
+    /// bucket, too: traces go on over midnight.
+    pub fn days_to_thin<'a>(&'a self, keeping: &'a Keeping, today: u32) -> impl Iterator<Item = u32> + 'a {
+        let before = self.on_disks_from.min(self.moved_before.saturating_sub(1));
+        let is_whole = |day: &u32| keeping.days.get(day).is_none_or(|of| of.stage == ThinStage::Again);
+        let old = self.days.range(..before.min(keeping.due_before(today)));
+        let own = old.filter(|(_, of)| of.origin == DayOrigin::Own && !of.runs.is_empty());
+        own.map(|(day, _)| *day).filter(is_whole)
+    }
+
+    /// Whether the disks have all of a day that is in the bucket.
+    pub fn is_on_disks(&self, day: u32) -> bool {
+        let is_moved = |of: &MovedDay| !matches!(of.origin, DayOrigin::Adopted(_));
+        day >= self.on_disks_from && self.days.get(&day).is_some_and(is_moved)
+    }
+
+    /// Where days are moved from after a [`BucketChange::Rewind`], if that does anything. A day in the bucket is not on the disks when
+    /// the one after it is thinned, so that one is left out, too.
+    pub fn rewound(&self, today: u32) -> Option<u32> {
+        let after_last = self.days.last_key_value().map_or(0, |(day, _)| day.saturating_add(2));
+        let from = after_last.max(today.saturating_sub(1));
+        (self.moved_before > from.max(today)).then_some(from)
     }
 
     /// [`Self::read_before`] at an earlier version of the state; `None` where the disks have let go of a day since then.

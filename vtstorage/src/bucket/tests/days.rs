@@ -31,6 +31,10 @@ async fn settling_deletes_earlier_attempts_and_nothing_else() {
     let stale = bucket.settle(&writer(3), TODAY, &settled, &[]).await;
     assert!(matches!(stale, Err(BucketError::Missing(_))));
     assert_eq!(bucket.adopt(OWNER).await.unwrap(), [(later[0].clone(), all)]);
+    // Nor does who takes the day for gone by an older state.
+    bucket.delete_day(&writer(2), TODAY).await.unwrap();
+    assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY]);
+    assert!(bucket.is_sound(&later[0]).await.unwrap());
     assert_eq!(world.count(&bucket, &later, all_spans()).await.unwrap(), 8);
 
     bucket.delete_day(&writer(9), TODAY).await.unwrap();

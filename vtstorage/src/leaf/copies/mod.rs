@@ -12,6 +12,7 @@ mod tests;
 
 pub(crate) use digest::Digests;
 pub use edition::EditionOrder;
+pub(crate) use edition::{Traces, thinned_rows, traces_in};
 pub use export::Exports;
 pub use refill::DaySpans;
 pub use refill_lost::Stored;

@@ -44,6 +44,7 @@ impl NodeBucket {
     /// It is not broken off in the middle of a run: nothing of it may reach the bucket after this node has swept.
     async fn copy(&self, bucket: &Bucket, home: &AtHome, day: u32, part: &SlotSet) -> Result<(), Trouble> {
         let (node, generation) = (self.ledger.id(), home.now.days.generation);
+        self.ledger.even_out(day, &home.now.days.differing).await?;
         let (held, doors) = (home.now.held_by(node), self.engine.doors());
         let here = Leaf(&self.engine).digest_of_day(held.clone(), day, doors.clone());
         let (here, mut runs) = (here.await?, Vec::new());

@@ -1,6 +1,6 @@
-//! Which folder of which bucket is this store's. Beside the folder lies a note with the store's last generation. Where there is none, the
-//! flags name another bucket; where it is ahead, a copy of this store writes there, or the disks were put back. In both cases nothing is
-//! written there, and above all nothing deleted.
+//! Which folder of which bucket is this store's. Beside the folder lies a note that names the store's last job. Where there is none, the
+//! flags name another bucket; where it names a job that the store does not know, a copy of the store writes there, or the disks were put
+//! back. In both cases nothing is written there, and above all nothing deleted.
 
 use super::ledger::Agreed;
 use super::{NodeBucket, Trouble};
@@ -19,9 +19,23 @@ const NAME_FILE: &str = "bucket-owner";
 /// Between two looks at the bucket while it is known to work, and otherwise.
 const PROBES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
 
-#[derive(Serialize, Deserialize)]
-struct Note {
-    generation: u64,
+/// Names a job.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Note {
+    pub(super) generation: u64,
+    pub(super) token: u64,
+}
+
+impl Note {
+    fn of(days: &BucketDays) -> Self {
+        let (generation, token) = (days.generation, days.token);
+        Self { generation, token }
+    }
+
+    /// Whether the store with these days can have written it.
+    fn is_known_to(self, days: &BucketDays) -> bool {
+        self.generation < days.generation || (self.generation, self.token) == (days.generation, days.token)
+    }
 }
 
 /// This store's folder, as it was just found in the bucket.
@@ -36,6 +50,12 @@ impl AtHome {
     pub(super) fn writer(&self, generation: u64) -> Writer {
         let owner = self.folder.clone();
         Writer { owner, generation }
+    }
+
+    /// Of the job that is begun next.
+    pub(super) fn next_job(&self) -> Note {
+        let (generation, token) = (self.now.days.generation + 1, random());
+        Note { generation, token }
     }
 }
 
@@ -60,17 +80,16 @@ pub(super) fn name_of_store(directory: &Path, is_needed: bool) -> io::Result<Str
     written.map(|()| name).map_err(named)
 }
 
-async fn read_note(bucket: &Bucket, folder: &str) -> Result<Option<u64>, Trouble> {
+async fn read_note(bucket: &Bucket, folder: &str) -> Result<Option<Note>, Trouble> {
     let Some(bytes) = bucket.note(&format!("{folder}.json")).await? else {
         return Ok(None);
     };
     let unreadable = |error| Trouble::Other(format!("{folder}.json in the bucket cannot be read: {error}"));
-    let note: Note = serde_json::from_slice(&bytes).map_err(unreadable)?;
-    Ok(Some(note.generation))
+    serde_json::from_slice(&bytes).map(Some).map_err(unreadable)
 }
 
-pub(super) async fn write_note(bucket: &Bucket, folder: &str, generation: u64) -> Result<(), Trouble> {
-    let note = serde_json::json!(Note { generation }).to_string();
+pub(super) async fn write_note(bucket: &Bucket, folder: &str, note: Note) -> Result<(), Trouble> {
+    let note = serde_json::json!(note).to_string();
     Ok(bucket.put_note(&format!("{folder}.json"), note.into()).await?)
 }
 
@@ -85,7 +104,7 @@ fn other_bucket(bucket: &Bucket, home: &BucketHome) -> Trouble {
 
 impl NodeBucket {
     /// The newest state, and the note of its folder as it was before: so the note is ahead only if somebody else has written it.
-    async fn look_home(&self, bucket: &Bucket) -> Result<(Agreed, Option<u64>), Trouble> {
+    async fn look_home(&self, bucket: &Bucket) -> Result<(Agreed, Option<Note>), Trouble> {
         let home = self.ledger.agreed().await?.and_then(|now| now.days.home.clone());
         let noted = match &home {
             Some(home) => read_note(bucket, &home.folder).await?,
@@ -105,10 +124,10 @@ impl NodeBucket {
         let home = now.days.home.clone().ok_or_else(not_own)?;
         let noted = noted.filter(|_| home.url == bucket.url());
         let noted = noted.ok_or_else(|| other_bucket(bucket, &home))?;
-        if home.store != now.store || noted > now.days.generation {
+        if home.store != now.store || !noted.is_known_to(&now.days) {
             return Err(not_own());
         }
-        let folder = home.folder;
+        let (folder, noted) = (home.folder, noted.generation);
         Ok(AtHome { now, folder, noted })
     }
 
@@ -117,15 +136,16 @@ impl NodeBucket {
         let (now, noted) = self.look_home(bucket).await?;
         let (generation, url) = (now.days.generation, bucket.url().to_owned());
         match (&now.days.home, noted) {
-            (Some(home), Some(noted)) if home.store == now.store && noted <= generation => {
-                if home.url != url && noted < generation {
+            (Some(home), Some(noted)) if home.store == now.store && noted.is_known_to(&now.days) => {
+                let is_behind = noted.generation < generation;
+                if home.url != url && is_behind {
                     return Err(other_bucket(bucket, home));
                 } else if home.url != url {
                     tracing::info!(from = home.url, to = url, "the bucket has another address");
                     let moved = BucketHome { url, ..home.clone() };
                     self.ledger.change(BucketChange::Home(moved)).await?;
-                } else if noted < generation {
-                    write_note(bucket, &home.folder, generation).await?;
+                } else if is_behind {
+                    write_note(bucket, &home.folder, Note::of(&now.days)).await?;
                 }
             }
             (Some(home), None) if !now.days.days.is_empty() => return Err(other_bucket(bucket, home)),
@@ -135,9 +155,9 @@ impl NodeBucket {
     }
 
     async fn make_home(&self, bucket: &Bucket, now: &Agreed) -> Result<(), Trouble> {
-        let folder = format!("{}-{:016x}", Date(now.today.unwrap_or_default()), random());
+        let folder = format!("{}-{:016x}", Date(now.facts.today), random());
         // First: a bucket that takes nothing is no home.
-        write_note(bucket, &folder, now.days.generation).await?;
+        write_note(bucket, &folder, Note::of(&now.days)).await?;
         let home = BucketHome {
             url: bucket.url().to_owned(),
             folder: folder.clone(),

@@ -5,6 +5,7 @@ use super::home::write_note;
 use super::ledger::Agreed;
 use super::rewrite::Adoptable;
 use super::sweep::Swept;
+use super::thin::FailedDays;
 use super::{Memory, NodeBucket, Trouble};
 use crate::bucket::Bucket;
 use crate::engine::store::Failpoint;
@@ -29,14 +30,16 @@ pub(super) struct Leading {
     /// The generation of the last move that has failed, and since when that is known
     failed: Option<(u64, Instant)>,
     adoptable: Adoptable,
+    unthinned: FailedDays,
 }
 
 impl NodeBucket {
     pub(super) async fn lead(&self, bucket: &Bucket, memory: &mut Memory) -> Result<(), Trouble> {
-        let now = self.ledger.agreed().await?.filter(|now| now.today.is_some());
+        let now = self.ledger.agreed().await?.filter(|now| now.facts.today > 0);
         let knows_buckets = self.ledger.state().is_none_or(|state| state.level >= Level::BUCKET);
         let Some(mut now) = now.filter(|_| knows_buckets && self.ledger.leads()) else {
             memory.lead = Leading::default();
+            *self.thinning_failure.lock() = None;
             return Ok(());
         };
         if memory.lead.found.is_none() {
@@ -57,13 +60,10 @@ impl NodeBucket {
 
     async fn do_duties(&self, bucket: &Bucket, now: &Agreed, memory: &mut Memory) -> Result<(), Trouble> {
         let Memory { lead, stock, swept } = memory;
-        if now
-            .days
-            .days
-            .keys()
-            .next()
-            .is_some_and(|day| *day < now.facts.first_day)
-        {
+        if now.days.rewound(now.facts.today).is_some() {
+            return self.ledger.change(BucketChange::Rewind).await;
+        }
+        if now.days.days.range(..now.facts.first_day).next().is_some() {
             tracing::info!(before = %Date(now.facts.first_day), "deleting days in the bucket: they are no longer kept");
             return self.ledger.change(BucketChange::Forget).await;
         }
@@ -71,7 +71,9 @@ impl NodeBucket {
         let rewritten = self.rewrite_if_due(bucket, now, &lead.adoptable, stock, swept).await;
         let released = self.release(bucket, now, lead, swept).await;
         let begun = self.begin_move(bucket, lead).await;
-        rewritten.and(begun).and(released).and(adoptable)
+        // Last: it makes no room on a disk.
+        let thinned = self.thin_if_due(bucket, &mut lead.unthinned, swept).await;
+        rewritten.and(begun).and(released).and(adoptable).and(thinned)
     }
 
     async fn begin_move(&self, bucket: &Bucket, leading: &mut Leading) -> Result<(), Trouble> {
@@ -79,27 +81,28 @@ impl NodeBucket {
             return Ok(());
         };
         let (day, due_before) = (now.days.next_day(now.facts.first_day), now.due_before(&self.policy));
-        if day >= due_before || now.days.job.is_some() {
+        if day >= due_before || now.days.job.is_some() || now.facts.holders.is_err() {
             return Ok(());
         }
-        if now.closed_before < due_before {
+        if now.facts.keeping.closed_before() < due_before {
             // Days refuse late spans for good: not for a bucket that is not there.
             self.at_home(bucket).await?;
             return self.ledger.close(due_before).await;
         }
-        if day >= now.facts.final_before || now.facts.holders.is_err() || leading.pauses(&now) {
+        if day >= now.facts.final_before || leading.pauses(&now) {
             return Ok(());
         }
         let home = self.at_home(bucket).await?;
-        let generation = now.days.generation + 1;
+        let job = home.next_job();
         let begin = BucketChange::BeginMove {
-            generation,
+            generation: job.generation,
+            token: job.token,
             day,
             due_before,
-            parts: now.parts(),
+            parts: home.now.parts(),
         };
         self.ledger.change(begin).await?;
-        write_note(bucket, &home.folder, generation).await
+        write_note(bucket, &home.folder, job).await
     }
 
     /// Has the disks let go of days that have been read from the bucket for long enough.
@@ -112,7 +115,7 @@ impl NodeBucket {
     ) -> Result<(), Trouble> {
         let (since, on_disks_from) = (&mut leading.read_since, now.days.on_disks_from);
         since.entry(now.days.read_before).or_insert_with(Instant::now);
-        since.retain(|before, _| *before > on_disks_from);
+        since.retain(|before, _| *before > on_disks_from && *before <= now.days.read_before);
         let is_due = |(_, at): &(&u32, &Instant)| at.elapsed() >= self.policy.local_copy;
         let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
             return Ok(());
@@ -120,7 +123,14 @@ impl NodeBucket {
         // Once more: each object is still there, and the bucket has the record by which the day is found without this cluster.
         let home = self.at_home(bucket).await?;
         for day in home.now.days.days.range(on_disks_from..before).map(|(day, _)| *day) {
-            swept.settle(bucket, &home, day).await?;
+            match swept.settle(bucket, &home, day).await {
+                Err(why) if why.is_loss() && home.now.days.is_on_disks(day) => {
+                    tracing::warn!(day = %Date(day), %why, "a day is moved to the bucket once more");
+                    let why = why.to_string();
+                    return self.ledger.change(BucketChange::MoveAgain { day, why }).await;
+                }
+                settled => settled?,
+            }
         }
         self.ledger.change(BucketChange::Release { before }).await?;
         tracing::info!(before = %Date(before), "the disks let go of days that are in the bucket");

@@ -2,12 +2,12 @@
 
 use super::Trouble;
 use crate::cluster::{ClusterNode, ProposeError};
-use crate::engine::store::Engine;
+use crate::engine::store::{Engine, Failpoint};
 use crate::node::epochs::Epochs;
 use crate::node::{NodeKeeper, SLOTS};
 use common::cluster::{
-    BucketChange, BucketDays, BucketFacts, ClusterState, Command, ErasureStep, Erasures, Extent, NodeId, Slot, SlotSet,
-    plan_whole_reads,
+    BucketChange, BucketDays, BucketFacts, ClusterState, Command, ErasureStep, Erasures, Extent, Keeping, NodeId, Slot,
+    SlotSet, plan_whole_reads,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -21,8 +21,6 @@ const CATCH_UP: Duration = Duration::from_secs(5);
 pub(super) struct Agreed {
     pub(super) days: Arc<BucketDays>,
     pub(super) facts: BucketFacts,
-    pub(super) today: Option<u32>,
-    pub(super) closed_before: u32,
     pub(super) erasures: Arc<Erasures>,
     /// As [`common::cluster::BucketHome::store`]
     pub(super) store: String,
@@ -38,6 +36,8 @@ pub(super) struct Ledger {
     cluster: Option<(Arc<ClusterNode>, Epochs)>,
     /// What it moved while it was alone, until its cluster has taken that over
     heritage: Mutex<Option<Arc<BucketDays>>>,
+    /// Held while a store that is alone changes its days: an operator's order comes beside the loop
+    changing: tokio::sync::Mutex<()>,
 }
 
 fn not_agreed(error: ProposeError) -> Trouble {
@@ -74,6 +74,7 @@ impl Ledger {
             store,
             cluster: None,
             heritage: Mutex::default(),
+            changing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -130,6 +131,8 @@ impl Ledger {
         let pending = (erasures.in_force()).find(|of| engine.erasure_step(of.order.id) != Some(ErasureStep::Clean));
         let facts = BucketFacts {
             version: 0,
+            today: engine.today().unwrap_or_default(),
+            keeping: engine.keeping(),
             first_day: engine.first_day_stored(),
             final_before: self.keeper.final_before(),
             erasure: erasures.0.last().map_or(0, |last| last.number),
@@ -141,8 +144,6 @@ impl Ledger {
         Ok(Agreed {
             days: engine.bucket_days(),
             facts,
-            today: engine.today(),
-            closed_before: engine.keeping().closed_before(),
             erasures: erasures.into(),
             store: self.store.clone(),
             state: None,
@@ -155,18 +156,16 @@ impl Ledger {
         Agreed {
             days: state.bucket.clone(),
             facts: BucketFacts::of(&state),
-            today: state.today,
-            closed_before: state.keeping.closed_before(),
             erasures: state.erasures.clone(),
             store: state.cluster.to_string(),
             state: Some(state),
         }
     }
 
-    /// Returns when it is agreed on. In a store that is alone, one call at a time.
+    /// Returns when it is agreed on.
     pub(super) async fn change(&self, change: BucketChange) -> Result<(), Trouble> {
         let Some(node) = self.node() else {
-            return self.change_own(&change).await;
+            return self.change_own(change).await;
         };
         let done = node.propose(Command::Bucket(change)).await.map_err(not_agreed)?;
         // It is agreed on, whether this node catches up or not.
@@ -174,24 +173,41 @@ impl Ledger {
         Ok(())
     }
 
-    async fn change_own(&self, change: &BucketChange) -> Result<(), Trouble> {
-        if let BucketChange::BeginMove { day, .. } = change {
-            self.keeper.leave_before(day + 1).await?;
-        }
+    /// What a cluster does by one command takes up to three writes here, in an order in which a stop between two is harmless.
+    async fn change_own(&self, change: BucketChange) -> Result<(), Trouble> {
+        let _changing = self.changing.lock().await;
         let now = self.own().await?;
         let mut days = BucketDays::clone(&now.days);
-        if days.apply(change, &now.facts).map_err(Trouble::Other)? {
-            let days = Arc::new(days);
-            // First: the disk lets go of days as soon as the store is told.
-            self.engine.set_own_bucket_days(Some(days.clone())).await?;
-            self.engine.follow_bucket(days);
+        if !days.apply(&change, &now.facts).map_err(Trouble::Other)? {
+            return Ok(());
         }
-        Ok(())
+        if days.begun_before() > now.facts.keeping.left_before {
+            // First: what counts as moved is neither thinned on the disk nor opened again.
+            self.keeper.leave_before(days.begun_before()).await?;
+        }
+        let days = Arc::new(days);
+        // Before the store is told: the disk lets go of days at once.
+        self.engine.set_own_bucket_days(Some(days.clone())).await?;
+        self.engine.follow_bucket(days.clone());
+        if matches!(change, BucketChange::Thinned(_)) {
+            self.engine.hit(Failpoint::BucketEditionNamed)?;
+        }
+        let follow = move |keeping: &mut Keeping| {
+            let before = keeping.clone();
+            keeping.follow_bucket(&change, &days);
+            Ok(*keeping != before)
+        };
+        self.engine.change_own_keeping(follow).await?.map_err(Trouble::Other)
     }
 
     /// Has the days before this one take no more spans.
     pub(super) async fn close(&self, before: u32) -> Result<(), Trouble> {
         Ok(self.keeper.close(before).await?)
+    }
+
+    /// Fetches what only other replicas have of some slots of a day: writes that were never acknowledged.
+    pub(super) async fn even_out(&self, day: u32, slots: &SlotSet) -> Result<(), Trouble> {
+        Ok(self.keeper.even_out(day..=day, slots).await?)
     }
 
     /// Returns once nothing of complete days is being written here any more.
@@ -211,6 +227,10 @@ impl Ledger {
         let (Some(own), Some(state)) = (self.heritage.lock().clone(), self.state()) else {
             return Ok(());
         };
+        // The records of thinned days go first: without its record, an edition would be dropped.
+        if self.engine.own_keeping().is_some() {
+            return Ok(());
+        }
         // What was restored from a snapshot does not own the folder, nor does its cluster.
         let store = match own.home.as_ref().filter(|home| home.store != self.store) {
             Some(home) => home.store.clone(),

@@ -6,9 +6,11 @@
 //! | `read` | Answers queries from the disk and the bucket together |
 //! | `copy` | Writes this node's part of a day, and compares |
 //! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention; erasing and adopting |
+//! | `thin` | The leader thins days that have moved whole |
 //! | `home` | Whether the flags name the right bucket, and whose a folder in it is |
 //! | `sweep`, `stock` | Deletes what no day needs; has indexes and figures follow the days |
-//! | `report`, `ledger`, `config` | What operators are told; where changes are agreed on; flags |
+//! | `report`, `repair` | What operators are told, and their way out when objects are lost |
+//! | `ledger`, `config` | Where changes are agreed on; flags |
 //!
 //! All that writes or deletes runs in one loop, a step after the other. Each goes by the state as it is then: what a stop or a failure
 //! has left undone is found again.
@@ -19,10 +21,14 @@ mod home;
 mod lead;
 mod ledger;
 mod read;
+mod repair;
 mod report;
 mod rewrite;
 mod stock;
 mod sweep;
+#[cfg(test)]
+mod tests;
+mod thin;
 
 pub use config::OldDaysConfig;
 
@@ -32,7 +38,7 @@ use crate::bucket::{Bucket, BucketError, Run};
 use crate::cluster::ClusterNode;
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
-use common::cluster::{BucketDays, MovedRun, SlotSet};
+use common::cluster::{BucketDays, Keeping, MovedRun, SlotSet};
 use common::contract::WriteError;
 use config::Policy;
 use ledger::{Agreed, Ledger};
@@ -61,6 +67,13 @@ enum Trouble {
     NotAgreed(#[from] WriteError),
     #[error("{0}")]
     Other(String),
+}
+
+impl Trouble {
+    /// Whether an object is missing or damaged, as opposed to a bucket that does not answer.
+    fn is_loss(&self) -> bool {
+        matches!(self, Self::Bucket(why) if why.is_loss())
+    }
 }
 
 /// The bucket as the flags name it. It is opened before the store is, so that wrong flags end the program at once.
@@ -95,6 +108,8 @@ pub struct NodeBucket {
     unusable: Mutex<Option<String>>,
     /// What has failed in the last round
     failure: Mutex<Option<String>>,
+    /// Why a day that is due is not thinned, while this node leads
+    thinning_failure: Mutex<Option<String>>,
 }
 
 /// What the loop remembers between its rounds. All of it can be found again.
@@ -129,6 +144,7 @@ impl NodeBucket {
     }
 
     fn new(named: NamedBucket, engine: Arc<Engine>, ledger: Ledger) -> Arc<Self> {
+        engine.bucket_findings(|found| found.is_unnamed = named.bucket.is_none());
         Arc::new(Self {
             engine,
             bucket: named.bucket,
@@ -136,6 +152,7 @@ impl NodeBucket {
             ledger,
             unusable: Mutex::default(),
             failure: Mutex::default(),
+            thinning_failure: Mutex::default(),
         })
     }
 
@@ -195,7 +212,12 @@ impl NodeBucket {
 impl Agreed {
     /// Earlier days are old enough to be moved.
     fn due_before(&self, policy: &Policy) -> u32 {
-        self.today.unwrap_or_default().saturating_sub(policy.after_days)
+        self.facts.today.saturating_sub(policy.after_days)
+    }
+
+    /// Whether days may have something of an erasure.
+    fn must_erase(&self) -> bool {
+        !self.days.days.is_empty() && self.erasures.in_force().any(|of| of.number > self.days.erased)
     }
 }
 
@@ -219,11 +241,27 @@ fn moved_run(run: Run, slots: SlotSet) -> MovedRun {
     }
 }
 
-/// The runs of some days that have any of these slots; all of them without.
+/// The runs of some days that have any of these slots; all of them without. Of both editions, where there are two.
 fn runs_within(days: &BucketDays, wanted: impl Fn(u32) -> bool, slots: Option<&SlotSet>) -> Vec<Run> {
-    let has_slots = |run: &MovedRun| slots.is_none_or(|slots| !run.slots.intersection(slots).is_empty());
     let days = days.days.iter().filter(|(day, _)| wanted(**day));
-    let all = days.flat_map(|(day, moved)| moved.runs.iter().map(|run| (*day, run)));
-    let runs = all.filter(|(_, run)| has_slots(run));
+    let all = days.flat_map(|(day, moved)| moved.all_runs().map(|run| (*day, run)));
+    with_slots(all, slots)
+}
+
+/// The same of one edition of each day: the one that `keeping` shows, and without that the fullest.
+fn runs_seen(
+    days: &BucketDays,
+    keeping: Option<&Keeping>,
+    wanted: impl Fn(u32) -> bool,
+    slots: Option<&SlotSet>,
+) -> Vec<Run> {
+    let record = |day: &u32| keeping.and_then(|keeping| keeping.days.get(day));
+    let days = days.days.iter().filter(|(day, _)| wanted(**day));
+    let all = days.flat_map(|(day, moved)| moved.shown(record(day)).iter().map(|run| (*day, run)));
+    with_slots(all, slots)
+}
+
+fn with_slots<'r>(runs: impl Iterator<Item = (u32, &'r MovedRun)>, slots: Option<&SlotSet>) -> Vec<Run> {
+    let runs = runs.filter(|(_, run)| slots.is_none_or(|slots| !run.slots.intersection(slots).is_empty()));
     runs.map(|(day, run)| run_of(day, run)).collect()
 }

@@ -2,7 +2,7 @@
 //! asking the bucket, and how much each tenant has there.
 
 use super::ledger::Agreed;
-use super::{NodeBucket, Trouble, runs_within};
+use super::{NodeBucket, Trouble, runs_seen, runs_within};
 use crate::bucket::{Bucket, Run};
 use crate::engine::store::Engine;
 use common::cluster::{DayStock, DayStocks};
@@ -21,8 +21,8 @@ pub(super) struct Stocked {
     of: Vec<Run>,
     /// When nothing of it has failed; `None` if something has since
     at: Option<Instant>,
-    /// The spans of each tenant, by manifest
-    tenants: BTreeMap<String, BTreeMap<TenantId, u64>>,
+    /// What each tenant has, by manifest
+    tenants: BTreeMap<String, BTreeMap<TenantId, DayStock>>,
     stocks: Arc<BTreeMap<TenantId, DayStocks>>,
 }
 
@@ -35,7 +35,7 @@ impl Stocked {
         self.stocks.iter().any(has_expired) && self.of == runs_within(&now.days, |_| true, None)
     }
 
-    /// A run whose manifest cannot be read counts as empty. Bytes are shared out by spans.
+    /// A run whose manifest cannot be read counts as empty.
     async fn count(&mut self, bucket: &Bucket, runs: &[Run]) -> Result<(), Trouble> {
         let (mut known, mut outcome) = (std::mem::take(&mut self.tenants), Ok(()));
         let mut stocks: BTreeMap<TenantId, DayStocks> = BTreeMap::new();
@@ -50,11 +50,9 @@ impl Stocked {
                     }
                 },
             };
-            for (tenant, spans) in &tenants {
-                let share = u128::from(run.bytes) * u128::from(*spans) / u128::from(run.spans.max(1));
-                let (spans, bytes) = (*spans, u64::try_from(share).unwrap_or(run.bytes));
+            for (tenant, stock) in &tenants {
                 let day = stocks.entry(*tenant).or_default().entry(run.day).or_default();
-                *day = [*day, DayStock { spans, bytes }].into_iter().sum();
+                *day = [*day, *stock].into_iter().sum();
             }
             self.tenants.insert(run.manifest.clone(), tenants);
         }
@@ -76,7 +74,8 @@ impl NodeBucket {
         }
         let own = runs_within(&now.days, |_| true, Some(&now.held_by(self.ledger.id()).slot_set()));
         let kept = bucket.keep(&all, &own).await;
-        let counted = stocked.count(bucket, &all).await;
+        // As on the disks, a quota counts the whole edition until the day is final.
+        let counted = stocked.count(bucket, &runs_seen(&now.days, None, |_| true, None)).await;
         self.engine
             .bucket_findings(|found| found.stocks = stocked.stocks.clone());
         let outcome = counted.and(kept.map_err(Trouble::from));

@@ -3,8 +3,8 @@
 //! erasure: only a node itself knows that nothing that it has sent is still on its way.
 
 use super::home::AtHome;
-use super::{NodeBucket, Trouble, runs_within};
-use crate::bucket::{Bucket, Run};
+use super::{NodeBucket, Trouble, runs_seen, runs_within};
+use crate::bucket::{Bucket, Run, Writer};
 use crate::engine::store::Failpoint;
 use common::cluster::{BucketDays, Erasure};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,13 @@ pub(super) struct Swept {
     by: Option<Arc<BucketDays>>,
     has_left: bool,
     /// All folders are looked at again each day: a node may have been killed while it wrote
-    today: Option<u32>,
+    today: u32,
+}
+
+/// What this job and earlier ones have written is named by the state, or never will be.
+fn last_ended(home: &AtHome) -> Writer {
+    let days = &home.now.days;
+    home.writer(days.generation - u64::from(days.job.is_some()))
 }
 
 impl Swept {
@@ -32,11 +38,13 @@ impl Swept {
     /// Leaves in the folder of a day its runs, their record, and what a job that runs has written.
     pub(super) async fn settle(&mut self, bucket: &Bucket, home: &AtHome, day: u32) -> Result<(), Trouble> {
         let days = &home.now.days;
-        let ended = days.generation - u64::from(days.job.is_some());
-        let runs = runs_within(days, |of| of == day, None);
-        bucket.settle(&home.writer(ended), day, &runs).await?;
+        // Who adopts the day gets the whole edition for as long as there is one.
+        let recorded = runs_seen(days, None, |of| of == day, None);
+        let mut runs = runs_within(days, |of| of == day, None);
+        runs.retain(|run| !recorded.contains(run));
+        bucket.settle(&last_ended(home), day, &recorded, &runs).await?;
         if days.days.contains_key(&day) && days.job.is_none() {
-            self.days.insert(day, runs);
+            self.days.insert(day, [recorded, runs].concat());
         }
         Ok(())
     }
@@ -51,7 +59,7 @@ impl Swept {
         for day in all {
             let is_gone = !days.days.contains_key(&day) && day < days.next_day(home.now.facts.first_day);
             if is_gone && days.job.is_none() {
-                outcome = outcome.and(bucket.delete_day(&home.folder, day).await.map_err(Trouble::from));
+                outcome = outcome.and(bucket.delete_day(&last_ended(home), day).await.map_err(Trouble::from));
             } else if self.days.get(&day) != Some(&runs_within(days, |of| of == day, None)) {
                 outcome = outcome.and(self.settle(bucket, home, day).await);
             }
@@ -65,8 +73,8 @@ impl NodeBucket {
         let Some(now) = self.ledger.agreed().await?.filter(|now| now.days.home.is_some()) else {
             return Ok(());
         };
-        if swept.today != now.today {
-            (swept.today, swept.by) = (now.today, None);
+        if swept.today != now.facts.today {
+            (swept.today, swept.by) = (now.facts.today, None);
             swept.days.clear();
         }
         let (node, erased) = (self.ledger.id(), self.engine.bucket_findings(|found| found.erased));

@@ -21,10 +21,18 @@ pub(crate) struct BucketFindings {
     pub(crate) stocks: Arc<BTreeMap<TenantId, DayStocks>>,
     /// Neither its caches nor what it has left in the bucket have anything of the erasures up to this number
     pub(crate) erased: u64,
+    /// It was started without `--bucket.url`
+    pub(crate) is_unnamed: bool,
 }
 
 impl Moved {
     pub(crate) fn days(&self) -> Arc<BucketDays> {
         self.agreed.lock().clone()
+    }
+
+    /// Whether days are in the bucket, or are to move to one that has been reached: then none is given up for room on the disk.
+    pub(crate) fn is_in_use(&self) -> bool {
+        let days = self.days();
+        !days.days.is_empty() || (days.home.is_some() && !self.findings.lock().is_unnamed)
     }
 }

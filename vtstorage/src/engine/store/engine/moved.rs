@@ -32,6 +32,11 @@ impl Engine {
         with(&mut self.inner.moved.findings.lock())
     }
 
+    /// Whether days are in a bucket, or are to move there.
+    pub(crate) fn uses_bucket(&self) -> bool {
+        self.inner.moved.is_in_use()
+    }
+
     /// `None` where there is no bucket.
     pub fn bucket_report(&self) -> Option<BucketReport> {
         self.bucket_findings(|findings| findings.report.clone())

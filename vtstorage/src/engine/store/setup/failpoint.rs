@@ -75,6 +75,15 @@ failpoints! {
         /// What no day needs is about to be deleted.
         BucketSweep = "bucket.sweep",
     }
+    /// Those of a day that is thinned in a bucket.
+    BUCKET_THINNING {
+        /// A run of the thinned edition is in the bucket, and nobody knows of it.
+        BucketEditionWritten = "bucket.edition_written",
+        /// A store that is alone has written down the thinned edition's runs, and does not show it yet.
+        BucketEditionNamed = "bucket.edition_named",
+        /// Queries see the thinned edition.
+        BucketEditionShown = "bucket.edition_shown",
+    }
     /// Those of a day that is thinned.
     THINNING {
         /// What is kept of one block is in the log.

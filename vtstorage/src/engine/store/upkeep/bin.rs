@@ -100,7 +100,7 @@ impl StoreInner {
         let bucket = self.moved.days();
         let only_there = bucket.days.range(..bucket.on_disks_from);
         for (day, moved) in only_there.filter(|(day, _)| days.contains(day)) {
-            by_day.insert(*day, moved.size().spans);
+            by_day.insert(*day, moved.spans());
         }
         by_day
     }

@@ -41,6 +41,10 @@ impl StoreInner {
         let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
         match days {
             Some(days) => {
+                if days.on_disks_from > 0 {
+                    // An earlier program would take what is left on the disk for all.
+                    self.rocks.directory().allow_editions()?;
+                }
                 let record = serde_json::to_vec(&Record { format: FORMAT, days });
                 let record = record.map_err(|error| StorageError::Directory(error.to_string()))?;
                 batch.put_cf(&meta, keys::BUCKET, record);

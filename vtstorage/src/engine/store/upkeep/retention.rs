@@ -98,7 +98,7 @@ impl StoreInner {
             true => self.beyond_limits(usage, limits.held)?,
             false => Vec::new(),
         };
-        if !self.moved.days().days.is_empty() {
+        if self.moved.is_in_use() {
             self.keep_days_for_bucket(!surplus.is_empty());
             return Ok(());
         }
@@ -134,7 +134,7 @@ impl StoreInner {
         if is_beyond_limit {
             metrics::gauge!("vt_retention_blocked").set(1.0);
             tracing::warn!(
-                "more disk space is used than the flags allow, and no day is deleted for it while there are days in the bucket: \
+                "more disk space is used than the flags allow, and no day is deleted for it while days move to a bucket: \
                  lower --bucket.after"
             );
         }

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Rows that are read at a time, and become one message.
-const ROWS: usize = 1_024;
+pub(super) const ROWS: usize = 1_024;
 
 /// Of some slots of a day.
 pub(super) struct Chooser {
@@ -120,10 +120,9 @@ impl Chooser {
         for (trace, rows) in traces {
             let slot = Slot::of(*trace, self.slots);
             *chosen.rows.entry(slot).or_default() += rows.len() as u64;
-            let weight = match is_found(trace) || over_midnight.contains(trace) {
-                true => 1,
-                false if is_in_sample(trace, self.one_in) => self.one_in,
-                false => continue,
+            let is_whole = is_found(trace) || over_midnight.contains(trace);
+            let Some(weight) = weight_of(trace, is_whole, self.one_in) else {
+                continue;
             };
             if weight > 1 && !self.doors.may_name(trace.hash()) {
                 let hash = xxh3_64_with_seed(&trace.0, tenant.0.wrapping_add(weight.into()));
@@ -192,11 +191,21 @@ fn held_by(
     Ok(held)
 }
 
-/// The spans of a batch with a weight, as a `TracesData` message.
-fn weighted(batch: &SpanBatch, weight: u32) -> Result<Vec<u8>, StorageError> {
+/// That of a trace's spans in the thinned edition; `None` where it is not kept.
+pub(super) fn weight_of(trace: &TraceId, is_whole: bool, one_in: u32) -> Option<u32> {
+    match is_whole {
+        true => Some(1),
+        false => is_in_sample(trace, one_in).then_some(one_in),
+    }
+}
+
+/// The spans of a batch with a weight, as a `TracesData` message. One that has a greater weight keeps it: samples lie within each other.
+pub(super) fn weighted(batch: &SpanBatch, weight: u32) -> Result<Vec<u8>, StorageError> {
     let mut reader = SpanReader::new(batch);
     let spans = (0..batch.rows.len()).map(|row| reader.span(row));
     let mut spans = spans.collect::<Result<Vec<Span>, _>>()?;
-    spans.iter_mut().for_each(|span| span.set_weight(weight));
+    spans
+        .iter_mut()
+        .for_each(|span| span.set_weight(weight.max(span.weight())));
     Ok(protobuf(by_origin(&spans)))
 }

@@ -1,8 +1,13 @@
 //! Makes the thinned edition of a day: a copy of the spans that are kept, beside the whole one. It looks at nothing but the rules and
 //! spans that all replicas share, so each comes to the same. `rules` finds the traces that rules keep, and `choose` goes through a block.
+//! `elsewhere` does both for blocks that are not the store's.
 
 mod choose;
+mod elsewhere;
 mod rules;
+
+pub(crate) use elsewhere::{thinned_rows, traces_in};
+pub(crate) use rules::Traces;
 
 use super::digest::{BySlot, digest_apart, into_digests};
 use crate::engine::error::StorageError;
@@ -20,15 +25,14 @@ use std::sync::Arc;
 use std::time::Instant;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Spans that are judged together, where slots are not larger: so many traces and identities may be held at a time.
-const HELD: u64 = 4 << 20;
-
 /// What a thinned edition is to be made of.
 pub struct EditionOrder<'a> {
     pub day: u32,
     pub rules: &'a KeepRules,
     /// All epochs of slots that the store has all of: of the day, and of those beside it
     pub extent: Extent,
+    /// Spans that are judged together, where slots are not larger: so many traces and identities may be held at a time
+    pub portion: u64,
     /// Asked from time to time
     pub is_wanted: &'a (dyn Fn() -> bool + Sync),
 }
@@ -58,7 +62,8 @@ impl Leaf<'_> {
     /// # Errors
     /// When something cannot be read, judged or written, or it is no longer wanted. The whole edition is never touched.
     pub async fn make_edition(self, order: &EditionOrder<'_>) -> Result<BTreeMap<u16, Tally>, WriteError> {
-        self.0.begin_edition(order.day).await?;
+        order.ensure_wanted()?;
+        self.0.clear_edition(order.day).await?;
         let (doors, slots) = (self.0.doors(), order.extent.slot_set());
         let mut written = Written {
             tallies: slots.iter().map(|slot| (slot.0, Tally::default())).collect(),
@@ -67,8 +72,9 @@ impl Leaf<'_> {
         };
         let rows = self.0.editions_by_day().get(&order.day).map_or(0, |of| of.whole.spans);
         let slots: Vec<Slot> = slots.iter().collect();
+        let portions = (rows / order.portion.max(1) + 1) as usize;
         // Neighbours together: the rows of a block lie in the order of slots.
-        for portion in slots.chunks(slots.len().div_ceil((rows / HELD + 1) as usize).max(1)) {
+        for portion in slots.chunks(slots.len().div_ceil(portions).max(1)) {
             let extent = Extent::of(order.extent.slots, portion.iter().copied().collect::<SlotSet>());
             self.write_portion(order, extent, &doors, &mut written).await?;
         }

@@ -19,7 +19,7 @@ use std::time::Duration;
 const MEMORY: usize = 2 << 30;
 const TIME: Duration = Duration::from_secs(3_600);
 
-pub(super) type Traces = HashSet<(TenantId, TraceId)>;
+pub(crate) type Traces = HashSet<(TenantId, TraceId)>;
 
 impl Leaf<'_> {
     /// The traces in the extent that any rule finds in a view of the day.
@@ -50,17 +50,11 @@ impl Leaf<'_> {
     }
 
     async fn add_found(self, plan: Plan, view: &View, extent: &Extent, all: &mut Traces) -> Result<(), QueryError> {
-        let (tenant, context, damage) = (plan.tenant, QueryContext::new(TIME, MEMORY), Damage::default());
+        let (context, damage) = (context_of_rule(), Damage::default());
         let _cancels = context.cancel_on_drop();
         let (index, pool) = (Arc::new(self.0.block_finder()), self.0.query_pool().clone());
         let query = Query::new(plan, context.clone(), view.clone(), index, pool)?;
-        let mut parts = execute::start_in_background(query.restrict(extent.clone(), damage.clone()))?;
-        while let Some(part) = parts.next().await {
-            let Part::Answer(Answer::Summaries { found, .. }) = part? else {
-                return Err(QueryError::unexpected());
-            };
-            all.extend(found.into_iter().map(|summary| (tenant, summary.trace_id)));
-        }
+        add_traces(query.restrict(extent.clone(), damage.clone()), all).await?;
         match damage.is_found() {
             true => Err(QueryError::Unavailable("some of the day cannot be read".to_owned())),
             false => Ok(()),
@@ -68,8 +62,25 @@ impl Leaf<'_> {
     }
 }
 
+pub(super) fn context_of_rule() -> QueryContext {
+    QueryContext::new(TIME, MEMORY)
+}
+
+/// Runs a rule's search.
+pub(super) async fn add_traces(query: Query, all: &mut Traces) -> Result<(), QueryError> {
+    let tenant = query.tenant();
+    let mut parts = execute::start_in_background(query)?;
+    while let Some(part) = parts.next().await {
+        let Part::Answer(Answer::Summaries { found, .. }) = part? else {
+            return Err(QueryError::unexpected());
+        };
+        all.extend(found.into_iter().map(|summary| (tenant, summary.trace_id)));
+    }
+    Ok(())
+}
+
 /// A rule's search over a day, for up to `limit` traces and as little as can be of each.
-fn search_of(rule: &KeepRule, day: u32, limit: usize) -> Result<Plan, WriteError> {
+pub(super) fn search_of(rule: &KeepRule, day: u32, limit: usize) -> Result<Plan, WriteError> {
     let mut plan = rule.search().map_err(WriteError::Invalid)?;
     plan.range = days(day, day);
     if let Shape::Summaries(query) = &mut plan.shape {
