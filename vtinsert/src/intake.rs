@@ -16,7 +16,7 @@ pub struct Intake {
     /// Where the tenant has days of its own
     own: Option<TenantDays>,
     /// Spans would be young enough for an earlier day, but that is closed
-    is_cut_by_closing: bool,
+    pub(crate) is_cut_by_closing: bool,
 }
 
 impl Intake {
@@ -75,7 +75,7 @@ impl Intake {
         if self.is_cut_by_closing {
             let first = Date(self.starts.start.day());
             return Some(format!(
-                "days before {first} are closed, as keep rules or a bucket are set: they take no more spans"
+                "days before {first} are closed for keep rules or a bucket, and take no more spans"
             ));
         }
         self.of_dropped_days().or_else(|| {

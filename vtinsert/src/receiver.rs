@@ -223,6 +223,9 @@ impl Receiver {
         if let Some(masks) = masks {
             masks.count(&masked);
         }
+        if intake.is_cut_by_closing {
+            report.rejections.rename(Reason::StartTooOld, Reason::DayClosed);
+        }
         report.warning = self.warning(&intake, &report, tenant, sender);
         if !is_of_spans {
             metrics::count_events(spans, report.rejections.total());
@@ -254,7 +257,7 @@ impl Receiver {
         tenant: TenantId,
         sender: Option<SocketAddr>,
     ) -> Option<String> {
-        if report.rejections.has(Reason::StartTooOld) {
+        if report.rejections.has(Reason::StartTooOld) || report.rejections.has(Reason::DayClosed) {
             return intake.of_first_day();
         }
         let warning = intake.of_dropped_days()?;

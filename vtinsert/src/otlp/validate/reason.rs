@@ -10,6 +10,8 @@ pub enum Reason {
     SpanId,
     ParentId,
     StartTooOld,
+    /// It is too old as its day takes no more spans
+    DayClosed,
     /// Seconds, milli- or microseconds in place of nanoseconds
     StartIn1970,
     StartTooNew,
@@ -25,11 +27,12 @@ pub enum Reason {
 }
 
 /// All reasons, in the order of the enumeration.
-const REASONS: [Reason; 13] = [
+const REASONS: [Reason; 14] = [
     Reason::TraceId,
     Reason::SpanId,
     Reason::ParentId,
     Reason::StartTooOld,
+    Reason::DayClosed,
     Reason::StartIn1970,
     Reason::StartTooNew,
     Reason::TooManyAttributes,
@@ -68,6 +71,7 @@ impl Reason {
             Self::SpanId => "invalid_span_id",
             Self::ParentId => "invalid_parent_span_id",
             Self::StartTooOld | Self::StartIn1970 => "too_small_timestamp",
+            Self::DayClosed => "closed_day",
             Self::StartTooNew => "too_big_timestamp",
             Self::TooManyAttributes => "too_many_fields",
             Self::MostlyEmpty => "too_many_empty_fields",
@@ -90,6 +94,7 @@ impl Reason {
             Self::SpanId => "span id must be 8 bytes, not zero",
             Self::ParentId => "parent span id must be 8 bytes or absent",
             Self::StartTooOld => "start time is older than --retentionPeriod",
+            Self::DayClosed => "start time is in a closed day",
             Self::StartIn1970 => "start time is in 1970: times are nanoseconds since then, not seconds or milliseconds",
             Self::StartTooNew => "start time is later than --futureRetention allows",
             Self::TooManyAttributes => "more attributes than --insert.maxAttributesPerSpan",
@@ -126,6 +131,14 @@ impl Rejections {
         others
             .iter()
             .for_each(|(place, reason, spans)| self.add(place, reason, spans));
+    }
+
+    /// Has spans count for another reason than they were rejected for.
+    pub(crate) fn rename(&mut self, from: Reason, to: Reason) {
+        let renamed = |reason| if reason == from { to } else { reason };
+        for (place, reason, spans) in std::mem::take(self).iter() {
+            self.add(place, renamed(reason), spans);
+        }
     }
 
     /// Whether spans were rejected for this reason.
