@@ -8,7 +8,7 @@ use std::process::Command;
 use tests::cluster::Cluster;
 
 /// All of a folder, as it is now, into another one.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status();
     assert!(copied.expect("run cp").success(), "cp from {from:?}");
 }

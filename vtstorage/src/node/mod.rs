@@ -294,7 +294,8 @@ impl Node {
         let (written, flags) = (local.written(), &config.transfers);
         let transfers = Transfers::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
         let local = local.with_route(route.clone()).with_eraser(eraser.clone());
-        let keeper = NodeKeeper::in_cluster(engine.clone(), cluster.clone(), local.epochs());
+        let refill = transfers.refill(engine.clone());
+        let keeper = NodeKeeper::in_cluster(engine.clone(), cluster.clone(), local.epochs(), refill);
         let bucket = NodeBucket::in_cluster(
             bucket,
             engine.clone(),

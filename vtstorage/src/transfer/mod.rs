@@ -9,6 +9,7 @@ mod garbage;
 mod metrics;
 mod node;
 mod refetch;
+mod refill;
 mod repair;
 mod worker;
 
@@ -16,5 +17,6 @@ pub use balance::Written;
 pub use config::TransferConfig;
 pub use garbage::Collected;
 pub use node::Route;
+pub use refill::Refill;
 pub use repair::Unmendable;
 pub use worker::Transfers;

@@ -5,19 +5,17 @@
 //! sealed, if need be by beginning the next one), and neither this node nor the other is marked, so that no hint can
 //! bring a span of them later. Until it is done this node says of the day that it misses something, and others are read.
 
-use super::attempt::{Failed, SILENCE, check};
+use super::attempt::{Failed, SILENCE};
 use super::node::{LOOK, Node};
-use crate::engine::error::StorageError;
+use super::refill::Refill;
 use crate::engine::store::{Damaged, Engine};
-use crate::leaf::Leaf;
 use common::cluster::{
-    ClusterState, Command, Extent, ExtentRange, MemberState, NodeId, Pull, PullPart, Pulled, ReadPlan, Slot, SlotSet,
+    ClusterState, Command, Extent, ExtentRange, MemberState, NodeId, Pull, PullPart, ReadPlan, Slot, SlotSet,
     plan_repair,
 };
 use common::contract::WriteError;
 use common::date::Date;
 use common::ids::Epoch;
-use common::time::UnixNanos;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -252,63 +250,12 @@ impl Repair {
 
     /// Fetches what replicas are to give of a day. Gives the spans that were missing.
     async fn fetch_all(&mut self, day: u32, plans: Vec<ReadPlan>, version: u64) -> Result<u64, Failed> {
-        let mut spans = 0;
+        let (refill, mut spans) = (Refill::new(self.node.clone(), self.engine.clone()), 0);
         for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
-            let fetched = self.fetch_from(from, day, extent, version).await;
+            let fetched = refill.fetch_day(from, day, &extent, version).await;
             spans += fetched.inspect_err(|why| self.note(from, why))?;
         }
         Ok(spans)
-    }
-
-    /// Fetches a day of what a replica holds of an extent, some slots after the others. Gives the spans that were missing.
-    async fn fetch_from(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<u64, Failed> {
-        let portions = Leaf(&self.engine).portions(day, extent.slots);
-        let mut spans = 0;
-        for portion in 0..portions {
-            let extent = portion_of(&extent, portion, portions);
-            if !extent.is_empty() {
-                spans += self.fetch(from, day, extent, version).await?;
-            }
-        }
-        self.node.metrics.refilled.increment(spans);
-        Ok(spans)
-    }
-
-    async fn fetch(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<u64, Failed> {
-        let _extents = self.node.extents.read().await;
-        let source = (self.node.route)(from).ok_or(Failed::Other("its source is not known"))?;
-        let mut known = Leaf(&self.engine).known(day, extent.clone()).await?;
-        let pull = Pull {
-            extent: extent.clone(),
-            part: PullPart::Day(day),
-            version,
-        };
-        let (repair, mut spans) = (UnixNanos::now().0, 0);
-        let mut pulls = source.pull(pull).await.map_err(Failed::Source)?;
-        loop {
-            let silent = |_| Failed::Other("its source is silent");
-            let pulled = timeout(SILENCE, pulls.next()).await.map_err(silent)?;
-            self.node.wait_while_paused().await;
-            match pulled
-                .ok_or(Failed::Other("its source broke off"))?
-                .map_err(Failed::Source)?
-            {
-                Pulled::End(_) => break,
-                Pulled::Write(write) => {
-                    check(&write, &extent)?;
-                    self.node.pace.wait(write.payload.len()).await;
-                    let stored = Leaf(&self.engine).refill(write, extent.slots, repair, &mut known).await;
-                    spans += stored.map_err(Failed::Store)?;
-                }
-            }
-        }
-        match Leaf(&self.engine).known(day, extent).await?.has_all_of(&known) {
-            true => Ok(spans),
-            false => Err(Failed::Storage(StorageError::corrupt(
-                "repair",
-                "some of what was stored is not here",
-            ))),
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use super::garbage::{Collected, is_busy};
 use super::metrics::TransferMetrics;
 use super::node::{LOOK, Node, Route};
 use super::refetch::Refetch;
+use super::refill::Refill;
 use super::repair::{Repair, Unmendable};
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
@@ -72,6 +73,11 @@ impl Transfers {
         self.tasks
             .extend([tokio::spawn(repair.run()), tokio::spawn(refetch.run())]);
         self
+    }
+
+    /// For who needs this node's store to have all that other replicas have of a day.
+    pub fn refill(&self, engine: Arc<Engine>) -> Refill {
+        Refill::new(self.node.clone(), engine)
     }
 
     /// Whether this node has dropped what others are replicas of.

@@ -2,11 +2,12 @@
 //!
 //! Why all replicas show the same: a making begins only when each of them has all of its slots, of the day and of the two beside it.
 //! It is given up with any change of who holds what. And the edition is shown only when all have made it, with equal tallies.
+//! Replicas may differ by writes that were never acknowledged: then they even those out, and try again.
 
 use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::Refused;
 use crate::cluster::{
-    Closing, ClusterState, KeepChange, KeepOrder, Keeping, Made, Making, NodeId, ThinStage, ThinnedDay,
+    Closing, ClusterState, KeepChange, KeepOrder, Keeping, Made, Making, NodeId, Slot, SlotSet, ThinStage, ThinnedDay,
 };
 use crate::date::Date;
 use crate::ids::Epoch;
@@ -27,6 +28,8 @@ pub struct KeepFacts {
     pub next_epoch: Epoch,
     /// As [`ClusterState::settled_holders`]
     pub holders: Result<BTreeSet<NodeId>, String>,
+    /// A disk is full, or nearly: its node may be out of sync, or give slots away, until whole editions are deleted
+    pub lacks_room: bool,
 }
 
 impl KeepFacts {
@@ -38,6 +41,7 @@ impl KeepFacts {
             epoch: state.epoch,
             next_epoch: Epoch(state.epoch.0 + 1),
             holders: state.settled_holders(),
+            lacks_room: state.members.values().any(|member| member.full || member.crowded),
         }
     }
 }
@@ -46,7 +50,7 @@ pub(super) fn change(state: &mut ClusterState, change: &KeepChange) -> Result<Ve
     let (facts, was_closed) = (KeepFacts::of(state), state.keeping.closed_before());
     let changed = Arc::make_mut(&mut state.keeping).apply(change, &facts);
     let mut events = when(changed.map_err(Refused::BadKeeping)?, Event::KeepingChanged);
-    if state.keeping.closed_before() > was_closed {
+    if state.keeping.closed_before() != was_closed {
         state.epoch = facts.next_epoch;
         events.push(Event::Placed(state.epoch));
     }
@@ -55,6 +59,14 @@ pub(super) fn change(state: &mut ClusterState, change: &KeepChange) -> Result<Ve
 
 /// Gives up the making after a command that may have changed what a node holds of its day.
 pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
+    // Closing days begins an epoch, but moves nothing. It happens each midnight, and a making may take longer than a day.
+    if events.first() == Some(&Event::KeepingChanged) {
+        return;
+    }
+    // A node that was set back, and has the only copy of a slot, may have the whole edition of it and not the thinned one.
+    if events.contains(&Event::LossAccepted) {
+        Arc::make_mut(&mut state.keeping).thin_again();
+    }
     let disturbs = |event: &Event| {
         matches!(
             event,
@@ -84,6 +96,7 @@ impl Keeping {
         match change {
             KeepChange::Order(order) => next.order(order, facts)?,
             KeepChange::Close { before } => next.close(*before, facts)?,
+            KeepChange::Reopen => next.reopen(facts),
             KeepChange::Begin { day } => next.begin(*day, facts)?,
             KeepChange::Made(made) => next.made(made, facts)?,
             KeepChange::GiveUp { attempt } => drop(next.making.take_if(|making| making.attempt == *attempt)),
@@ -114,7 +127,7 @@ impl Keeping {
                 (self.rules, self.making) = (rules.clone(), None);
                 Ok(())
             }
-            KeepOrder::Undo { day } if self.making.as_ref().is_some_and(|making| making.day == *day) => {
+            KeepOrder::Undo { day } if self.is_at_stake(*day, facts) => {
                 self.spare(*day, facts.epoch);
                 Ok(())
             }
@@ -122,10 +135,6 @@ impl Keeping {
                 ThinStage::Final => Err("the time to undo it is over, and what was not kept is deleted"),
                 _ => Ok(ThinStage::Undone),
             }),
-            KeepOrder::Redo { day } if *day < self.left_before => Err(format!(
-                "{}: it has left the disks, and is not thinned any more",
-                Date(*day)
-            )),
             KeepOrder::Redo { day } => self.turn(*day, facts, |stage| match stage {
                 ThinStage::Undone | ThinStage::Again => Ok(ThinStage::Again),
                 _ => Err("it is thinned: only a day that was undone can be thinned again"),
@@ -139,6 +148,13 @@ impl Keeping {
                 _ => Err("it was undone, and is whole"),
             }),
         }
+    }
+
+    /// Whether a day is being thinned; in the bucket, whether it may be at any moment.
+    fn is_at_stake(&self, day: u32, facts: &KeepFacts) -> bool {
+        let due_in_bucket = facts.first_day..self.left_before.min(self.due_before(facts.today.unwrap_or(0)));
+        (due_in_bucket.contains(&day) && !self.days.contains_key(&day))
+            || self.making.as_ref().is_some_and(|making| making.day == day)
     }
 
     /// Gives a day that was thinned another stage.
@@ -166,14 +182,12 @@ impl Keeping {
         };
         self.days.entry(day).or_insert(whole).stage = ThinStage::Undone;
         (self.making, self.judged_before) = (None, self.judged_before.max(day + 1));
+        self.uneven = SlotSet::new();
     }
 
     fn leave(&mut self, before: u32, facts: &KeepFacts) -> Result<(), String> {
-        if before
-            > self
-                .final_before(facts.first_day, facts.complete_before)
-                .max(self.left_before)
-        {
+        let final_before = self.final_before(facts.first_day, facts.complete_before, facts.today);
+        if before > final_before.max(self.left_before) {
             return Err(format!("the days before {} may still change", Date(before)));
         }
         self.leave_before(before);
@@ -187,10 +201,34 @@ impl Keeping {
         if facts.today.is_none_or(|today| before >= today) {
             return Err("a day takes spans for a day after its end".to_owned());
         }
-        let from = facts.next_epoch;
+        // Hints for a node whose disk turns out to be lost are written under the epoch of then, which must still take their days.
+        facts.holders.as_ref().map_err(Clone::clone)?;
+        self.add_closing(facts.next_epoch, before);
+        Ok(())
+    }
+
+    fn add_closing(&mut self, from: Epoch, before: u32) {
         self.closings.retain(|closing| closing.from != from);
         self.closings.push(Closing { from, before });
-        Ok(())
+    }
+
+    /// What was thinned by the wrong clock is whole again, until it is due by the right one.
+    fn reopen(&mut self, facts: &KeepFacts) {
+        let Some(first_open) = facts.today.and_then(|today| self.to_reopen(today)) else {
+            return;
+        };
+        self.thin_again();
+        self.days.retain(|day, _| *day < first_open);
+        (self.making, self.judged_before) = (None, self.judged_before.min(first_open));
+        self.add_closing(facts.next_epoch, first_open);
+    }
+
+    /// Has the days on the disks that can be undone be whole, and thinned anew.
+    fn thin_again(&mut self) {
+        let days = self.days.range_mut(self.left_before..).map(|(_, day)| day);
+        for day in days.filter(|day| matches!(day.stage, ThinStage::Undoable { .. })) {
+            day.stage = ThinStage::Again;
+        }
     }
 
     fn begin(&mut self, day: u32, facts: &KeepFacts) -> Result<(), String> {
@@ -220,6 +258,7 @@ impl Keeping {
         for (slot, tally) in &made.tallies {
             let first = making.tallies.entry(*slot).or_insert(*tally);
             if (first.after, first.sum) != (tally.after, tally.sum) {
+                self.uneven.insert(Slot(*slot));
                 making.differs = Some(format!(
                     "of slot {slot}, node {} would keep {} spans, and another replica {} that are not the same",
                     made.node, tally.after, first.after
@@ -234,6 +273,7 @@ impl Keeping {
     }
 
     fn show(&mut self, making: &Making, last: &Made, epoch: Epoch) {
+        self.uneven = SlotSet::new();
         if making.day >= self.judged_before {
             self.judged_before = making.next_day.max(making.day + 1);
         }
@@ -269,7 +309,9 @@ impl Keeping {
     }
 
     fn finish(&mut self, day: u32, facts: &KeepFacts) -> Result<(), String> {
-        facts.holders.as_ref().map_err(Clone::clone)?;
+        if !facts.lacks_room {
+            facts.holders.as_ref().map_err(Clone::clone)?;
+        }
         self.turn(day, facts, |stage| match stage {
             ThinStage::Undoable { left_seconds: 0, .. } | ThinStage::Final => Ok(ThinStage::Final),
             _ => Err("it can still be undone, or it was"),
@@ -293,6 +335,7 @@ impl Keeping {
             days: own.days.clone(),
             making: None,
             attempts: own.attempts.max(1),
+            uneven: SlotSet::new(),
         };
         Ok(())
     }
@@ -301,8 +344,9 @@ impl Keeping {
     fn forget_before(&mut self, first_day: u32) {
         self.days = self.days.split_off(&first_day);
         self.making.take_if(|making| making.day < first_day);
-        let last = self.closed_before();
-        self.closings.retain(|of| of.before > first_day || of.before == last);
+        // Only the first ones: without a later one, that before it would hold for its epochs.
+        let idle = self.closings.iter().take_while(|of| of.before <= first_day).count();
+        self.closings.drain(..idle.min(self.closings.len().saturating_sub(1)));
     }
 }
 

@@ -3,7 +3,7 @@
 //! A day is first *closed*: it takes no more spans. Then each replica *makes* a thinned edition of it beside the whole one. When all
 //! have made the same, queries see that one. For some hours this can be undone; then the day is *final*, and the whole edition goes.
 
-use crate::cluster::{BinTime, ClusterState, KeepRules, NodeId, Slot};
+use crate::cluster::{BinTime, ClusterState, KeepRules, NodeId, Slot, SlotSet};
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,13 +16,15 @@ pub struct Keeping {
     pub closings: Vec<Closing>,
     /// Earlier days are not thinned any more, unless they are to be [`ThinStage::Again`]
     pub judged_before: u32,
-    /// Earlier days are not thinned any more at all: they lie elsewhere
+    /// Earlier days are in the bucket or on their way there, and are thinned only there
     pub left_before: u32,
     /// Those that are thinned, or were
     pub days: BTreeMap<u32, ThinnedDay>,
     pub making: Option<Making>,
     /// The number of the last [`Making`]
     pub attempts: u64,
+    /// Slots whose replicas have made different things of the day that is next. They fetch from each other before they try again
+    pub uneven: SlotSet,
 }
 
 /// What is written under an epoch, and under later ones, has no spans of some days. Not a clock decides but the epoch of a write, so
@@ -121,6 +123,8 @@ pub enum KeepChange {
     Close {
         before: u32,
     },
+    /// A wrong clock was set right: see [`Keeping::to_reopen`]
+    Reopen,
     /// Begins a [`Making`] of the day, which is due
     Begin {
         day: u32,
@@ -168,6 +172,15 @@ impl Keeping {
         newest_first.find(|of| of.from <= epoch).map_or(0, |of| of.before)
     }
 
+    /// Where today is closed, as a clock was ahead: the day from which on days take spans again. Not those that are thinned for good or
+    /// lie elsewhere.
+    pub fn to_reopen(&self, today: u32) -> Option<u32> {
+        let last_final = self.days.iter().rfind(|(_, of)| of.stage == ThinStage::Final);
+        let fixed_before = last_final.map_or(0, |(day, _)| day + 1).max(self.left_before);
+        let from = today.saturating_sub(1).max(fixed_before);
+        (today.max(from) < self.closed_before()).then_some(from)
+    }
+
     /// The days before this one are old enough to be thinned.
     pub fn due_before(&self, today: u32) -> u32 {
         (self.rules.as_ref()).map_or(0, |rules| today.saturating_sub(rules.full_days))
@@ -181,15 +194,17 @@ impl Keeping {
     }
 
     /// As [`ClusterState::final_before`]. The disks keep `first_day` and later ones.
-    pub fn final_before(&self, first_day: u32, complete_before: u32) -> u32 {
-        let mut days = self.days.range(first_day..);
+    pub fn final_before(&self, first_day: u32, complete_before: u32, today: Option<u32>) -> u32 {
+        let mut days = self.days.range(first_day.max(self.left_before)..);
         let undoable = days.find(|(_, of)| matches!(of.stage, ThinStage::Undoable { .. }));
-        let next = self.rules.as_ref().map(|_| self.next_day(first_day));
+        // One that is not due yet is thinned in the bucket, if it has moved by then.
+        let due = Some(self.next_day(first_day)).filter(|day| *day < self.due_before(today.unwrap_or(0)));
+        let next = self.making.as_ref().map(|making| making.day).or(due);
         let open = undoable.map(|(day, _)| *day).into_iter().chain(next);
         open.fold(complete_before, u32::min)
     }
 
-    /// No day before this one is thinned any more, whatever the rules become.
+    /// No day before this one is thinned on the disks any more, whatever the rules become.
     pub fn leave_before(&mut self, day: u32) {
         self.left_before = self.left_before.max(day);
     }
@@ -205,12 +220,15 @@ impl ThinnedDay {
 impl ClusterState {
     /// Earlier days are closed, and all epochs that have spans of them are sealed: a replica without a mark has them all.
     pub fn complete_before(&self) -> u32 {
-        self.keeping.closed_at(Epoch(self.sealed.0.saturating_add(1)))
+        let first_open = Epoch(self.sealed.0.saturating_add(1));
+        // A later one may have reopened days.
+        let later = self.keeping.closings.iter().filter(|of| of.from > first_open);
+        later.fold(self.keeping.closed_at(first_open), |day, of| day.min(of.before))
     }
 
-    /// Earlier days are complete, and neither thinned nor undone any more unless an operator gives new orders.
+    /// Earlier days are complete, and on the disks none is due to be thinned, or can be undone.
     pub fn final_before(&self) -> u32 {
-        self.keeping.final_before(self.gone_before(), self.complete_before())
+        (self.keeping).final_before(self.gone_before(), self.complete_before(), self.today)
     }
 
     /// The nodes that hold spans, if each has all of its slots: then a trace is whole on each of its replicas, and stays there.

@@ -3,7 +3,6 @@
 
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::rows::RowSet;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::policy::editions::Editions;
@@ -65,25 +64,33 @@ impl StoreInner {
         Ok(())
     }
 
+    /// Whether any row may be out of somebody's sight. That the state knows of no thinned day is not enough: it may have forgotten one.
+    pub(crate) fn has_editions(&self, editions: &Editions) -> bool {
+        editions.first_untouched_day() > 0 || self.rocks.directory().may_have_editions()
+    }
+
     /// The blocks that are surplus by the editions as they are known now. Days that have left the bin go as a whole.
     pub(crate) fn surplus_blocks(&self) -> Vec<Arc<StoredBlock>> {
         let editions = self.editions.get();
-        if editions.are_unused() {
+        if !self.has_editions(&editions) {
             return Vec::new();
         }
         let partitions = self.heads.partitions();
         let kept = partitions.range(self.retention_floor.gone_before()..);
-        let blocks = kept.flat_map(|(_, day)| &day.blocks);
-        let surplus = blocks.filter(|block| editions.is_surplus(block.day, block.epoch()));
+        let surplus = kept.flat_map(|(day, view)| {
+            let of_day = editions.of_day(*day);
+            view.blocks.iter().filter(move |block| of_day.is_surplus(block.epoch()))
+        });
         surplus.cloned().collect()
     }
 
     /// Deletes those of some blocks that are surplus. The editions must be known as of a moment after the blocks were there.
-    pub(crate) fn delete_surplus(&self, blocks: Vec<Arc<StoredBlock>>, by: &Editions) -> Result<(), StorageError> {
+    pub(crate) fn delete_surplus(&self, blocks: Vec<Arc<StoredBlock>>) -> Result<(), StorageError> {
         // Files are compacted once, after all blocks, and not each time that the thread of `expiry` looks.
         let _alone = self.expiry.pass.lock();
         let (mut days, mut spans) = (BTreeSet::new(), 0);
-        for block in blocks.into_iter().filter(|of| by.is_surplus(of.day, of.epoch())) {
+        let is_surplus = |block: &Arc<StoredBlock>| self.editions.get().of_day(block.day).is_surplus(block.epoch());
+        for block in blocks.into_iter().filter(is_surplus) {
             if !block.epoch().is_thinned() {
                 self.note_thinned_for_good(block.day)?;
             }
@@ -135,10 +142,10 @@ impl StoreInner {
     /// Unless a merge has replaced it meanwhile. Gives the number of rows that are gone.
     fn delete_block(&self, block: Arc<StoredBlock>) -> Result<u64, StorageError> {
         self.ensure_open()?;
-        let (begun, rows) = (Instant::now(), block.summary.rows);
+        let begun = Instant::now();
         // First: after a stop nobody would know any more that files of this day hold what was deleted.
         self.rocks.note_unreclaimed(block.day, true)?;
-        let spans = self.replace_without(block, &RowSet::of_range(rows, 0..rows))?;
+        let spans = self.drop_block(block)?;
         self.rest_for_queries(begun);
         Ok(spans)
     }

@@ -211,7 +211,9 @@ impl StoreInner {
             let (editions, mut view) = (self.editions.get(), self.heads.view());
             if Arc::ptr_eq(&editions, &self.editions.get()) {
                 view.keep_from(self.moved.days().on_disks_from);
-                view.keep_editions(editions, sight);
+                if self.has_editions(&editions) {
+                    view.keep_editions(editions, sight);
+                }
                 return view;
             }
         }

@@ -301,6 +301,16 @@ pub(crate) fn assert_sound(engine: &Engine) {
     assert_eq!(logged.sum::<usize>(), in_heads);
 }
 
+/// Puts a block of a day aside that queries see, as the search for damage does with one that cannot be read.
+pub(crate) async fn find_damaged(engine: &Engine, day: u32) {
+    // A merge must not replace it meanwhile.
+    engine.force_merge().await.unwrap();
+    let block = engine.view().blocks().find(|block| block.day == day).unwrap().clone();
+    let why = crate::engine::error::StorageError::corrupt("block", "a test says so");
+    engine.inner.quarantine_block(&block, &why);
+    assert_eq!(engine.unreadable_parts(), 1);
+}
+
 /// Copies a directory; that of a running store is as a killed process would leave it.
 pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();

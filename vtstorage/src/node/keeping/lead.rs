@@ -2,7 +2,7 @@
 
 use super::ledger::Agreed;
 use super::{LOOK, NodeKeeper};
-use common::cluster::{KeepChange, Keeping, ThinStage};
+use common::cluster::{KeepChange, Keeping, Making, ThinStage};
 use common::date::Date;
 use common::time::UnixNanos;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 /// In seconds: so much of the time to undo is lost with a leader at most, which only makes it longer.
 const ROUND: u64 = 300;
-/// After replicas have differed, as they do when a tenant's day expires meanwhile. Each pause is twice as long as the one before.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(3_600));
+/// After replicas have differed. The first time that is no fault, and they even it out. Each pause is twice as long as the one before.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
 
 /// Of one time as the leader.
 #[derive(Default)]
@@ -30,11 +30,10 @@ fn undoable(keeping: &Keeping) -> impl Iterator<Item = (u32, u64)> + '_ {
     })
 }
 
-pub(super) fn day_to_finish(keeping: &Keeping) -> Option<u32> {
-    undoable(keeping)
-        .filter(|(_, left)| *left == 0)
-        .map(|(day, _)| day)
-        .last()
+/// The days whose time to be undone is over.
+pub(super) fn days_to_finish(now: &Agreed) -> impl Iterator<Item = u32> + '_ {
+    let over = undoable(&now.keeping).filter(|(day, left)| *left == 0 && *day >= now.facts.first_day);
+    over.map(|(day, _)| day)
 }
 
 impl NodeKeeper {
@@ -43,11 +42,9 @@ impl NodeKeeper {
         loop {
             sleep(LOOK).await;
             let keeping = self.ledger.keeping();
-            let is_idle = keeping.rules.is_none() && undoable(&keeping).next().is_none();
-            let Some(now) = (!is_idle && self.ledger.leads())
-                .then(|| self.ledger.agreed())
-                .flatten()
-            else {
+            let is_in_use = keeping.rules.is_some() || keeping.closed_before() > 0;
+            let now = (is_in_use && self.ledger.leads()).then(|| self.ledger.agreed());
+            let Some(now) = now.flatten() else {
                 leader = Leader::default();
                 continue;
             };
@@ -63,20 +60,24 @@ impl NodeKeeper {
 
     pub(super) fn steps(&self, now: &Agreed) -> [Option<KeepChange>; 3] {
         let (keeping, facts) = (&now.keeping, &now.facts);
-        let is_sound = |day: &u32| *day >= facts.first_day && self.ledger.is_sound(now, *day).is_ok();
-        let finish = day_to_finish(keeping).filter(is_sound);
+        // The clock has to say so, too: a new cluster without recent spans begins with an earlier day.
+        if keeping.to_reopen(self.engine.now().latest.day()).is_some() {
+            return [Some(KeepChange::Reopen), None, None];
+        }
+        let finish = days_to_finish(now).find(|day| self.ledger.may_finish(now, *day));
         // One day more than is thinned: traces go on over midnight.
         let due_before = facts.today.map_or(0, |today| keeping.due_before(today));
-        let before = Some(due_before + 1).filter(|before| due_before > 0 && *before > keeping.closed_before());
+        let may_close = due_before > 0 && facts.holders.is_ok();
+        let before = Some(due_before + 1).filter(|before| may_close && *before > keeping.closed_before());
         // A store that was alone may have thinned days that its cluster does not know of yet.
         let is_adopted = now.version == 0 || self.engine.own_keeping().is_none();
         let begin = keeping
             .due_day(facts)
-            .filter(|_| keeping.making.is_none() && is_adopted);
+            .filter(|day| keeping.making.is_none() && is_adopted && self.ledger.is_sound(now, *day).is_ok());
         [
             finish.map(|day| KeepChange::Finish { day }),
             before.map(|before| KeepChange::Close { before }),
-            begin.filter(is_sound).map(|day| KeepChange::Begin { day }),
+            begin.map(|day| KeepChange::Begin { day }),
         ]
     }
 }
@@ -100,7 +101,12 @@ impl Leader {
     }
 
     fn give_up(&mut self, keeping: &Keeping) -> Option<KeepChange> {
-        let Some(making) = keeping.making.as_ref().filter(|making| making.differs.is_some()) else {
+        if keeping.uneven.is_empty() {
+            self.pause = Duration::ZERO;
+        }
+        // Not before all have told: then all slots are known in which they differ.
+        let has_failed = |making: &&Making| making.differs.is_some() && making.awaited.is_empty();
+        let Some(making) = keeping.making.as_ref().filter(has_failed) else {
             self.differs_since = None;
             return None;
         };
@@ -108,7 +114,7 @@ impl Leader {
         if self.differs_since.get_or_insert_with(Instant::now).elapsed() < pause {
             return None;
         }
-        tracing::warn!(day = %Date(making.day), why = making.differs, "the replicas would thin a day differently: it stays whole, and is tried again");
+        tracing::warn!(day = %Date(making.day), why = making.differs, "the replicas would thin a day differently: they fetch from each other what they lack, and try again");
         (self.pause, self.differs_since) = ((2 * pause).min(PAUSES.1), None);
         let attempt = making.attempt;
         Some(KeepChange::GiveUp { attempt })
@@ -118,10 +124,11 @@ impl Leader {
 fn tell(change: &KeepChange) {
     match change {
         KeepChange::Close { before } => {
-            tracing::info!(before = %Date(*before), "days are closed: they take no more spans")
+            tracing::info!(before = %Date(*before), "days are closed: they take no more spans");
         }
+        KeepChange::Reopen => tracing::warn!("days were closed by a clock that was ahead: they take spans again"),
         KeepChange::Finish { day } => {
-            tracing::info!(day = %Date(*day), "a day is thinned for good: what was not kept is deleted")
+            tracing::info!(day = %Date(*day), "a day is thinned for good: what was not kept is deleted");
         }
         _ => {}
     }

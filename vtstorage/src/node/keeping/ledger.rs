@@ -3,7 +3,7 @@
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
 use crate::node::epochs::Epochs;
-use common::cluster::{ClusterState, Command, Extent, KeepChange, KeepFacts, Keeping, Level, NodeId, Slot};
+use common::cluster::{ClusterState, Command, Copies, Extent, KeepChange, KeepFacts, Keeping, Level, NodeId, Slot};
 use common::contract::WriteError;
 use common::ids::Epoch;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -49,6 +49,7 @@ fn own_facts(engine: &Engine, keeping: &Keeping) -> KeepFacts {
         epoch: Epoch(0),
         next_epoch: Epoch(0),
         holders: Ok([NodeId(0)].into()),
+        lacks_room: false,
     }
 }
 
@@ -160,6 +161,14 @@ impl Ledger {
             true => Ok(()),
             false => Err("a storage node is away, or has damaged parts".to_owned()),
         }
+    }
+
+    /// Whether the whole edition of a day may go. Marks and moves that a full disk causes must not keep it from getting room: it is
+    /// enough then that no thinned edition can be missing.
+    pub(super) fn may_finish(&self, now: &Agreed, day: u32) -> bool {
+        let is_safe = |of: Copies| of.silent.is_empty() && of.lost.is_empty() && of.to_repair.is_empty();
+        let needs_room = now.facts.lacks_room && self.node().and_then(ClusterNode::copies).is_some_and(is_safe);
+        needs_room || self.is_sound(now, day).is_ok()
     }
 
     /// A store that was alone has its cluster keep what it kept. Until then it goes by its own record, and no move from it completes.

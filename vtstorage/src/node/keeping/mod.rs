@@ -10,13 +10,15 @@ mod work;
 use super::epochs::Epochs;
 use crate::cluster::ClusterNode;
 use crate::engine::store::Engine;
+use crate::transfer::Refill;
 use async_trait::async_trait;
-use common::cluster::{KeepChange, KeepOrder, KeepReport, Keeper};
+use common::cluster::{KeepChange, KeepOrder, KeepReport, Keeper, SlotSet};
 use common::contract::WriteError;
 use common::date::Date;
 use ledger::{Agreed, Ledger};
 use metrics::{describe_gauge, gauge};
 use parking_lot::Mutex;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -28,6 +30,9 @@ const LOOK: Duration = Duration::from_millis(250);
 pub struct NodeKeeper {
     engine: Arc<Engine>,
     ledger: Ledger,
+    /// `None` in a store that is alone
+    refill: Option<Refill>,
+    worker: Mutex<work::Worker>,
     /// Why the last work on an edition failed
     failure: Mutex<Option<String>>,
 }
@@ -35,17 +40,24 @@ pub struct NodeKeeper {
 impl NodeKeeper {
     /// Of a store that is alone. Somebody has to run [`Self::follow`].
     pub fn alone(engine: Arc<Engine>) -> Arc<Self> {
-        Self::new(engine, None)
+        Self::new(engine, None, None)
     }
 
-    pub(super) fn in_cluster(engine: Arc<Engine>, cluster: Arc<ClusterNode>, epochs: Epochs) -> Arc<Self> {
-        Self::new(engine, Some((cluster, epochs)))
+    pub(super) fn in_cluster(
+        engine: Arc<Engine>,
+        cluster: Arc<ClusterNode>,
+        epochs: Epochs,
+        refill: Refill,
+    ) -> Arc<Self> {
+        Self::new(engine, Some((cluster, epochs)), Some(refill))
     }
 
-    fn new(engine: Arc<Engine>, cluster: Option<(Arc<ClusterNode>, Epochs)>) -> Arc<Self> {
+    fn new(engine: Arc<Engine>, cluster: Option<(Arc<ClusterNode>, Epochs)>, refill: Option<Refill>) -> Arc<Self> {
         Arc::new(Self {
             ledger: Ledger::new(engine.clone(), cluster),
             engine,
+            refill,
+            worker: Mutex::default(),
             failure: Mutex::default(),
         })
     }
@@ -66,7 +78,9 @@ impl NodeKeeper {
 
     /// Earlier days are complete, and are neither thinned nor undone any more.
     pub fn final_before(&self) -> u32 {
-        let of = |now: Agreed| now.keeping.final_before(now.facts.first_day, now.facts.complete_before);
+        let of = |Agreed { keeping, facts, .. }: Agreed| {
+            keeping.final_before(facts.first_day, facts.complete_before, facts.today)
+        };
         self.ledger.agreed().map_or(0, of)
     }
 
@@ -76,6 +90,18 @@ impl NodeKeeper {
     /// Where they are not final, or it cannot be agreed on now.
     pub async fn leave_before(&self, before: u32) -> Result<(), WriteError> {
         self.ledger.change(KeepChange::Leave { before }).await
+    }
+
+    /// As [`Refill::even_out`]. What is fetched lies in heads.
+    pub(in crate::node) async fn even_out(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<(), WriteError> {
+        let Some(refill) = self.refill.as_ref().filter(|_| !slots.is_empty()) else {
+            return Ok(());
+        };
+        let spans = refill.even_out(days, slots).await?;
+        if spans > 0 {
+            tracing::info!(spans, "fetched spans of closed days that only other replicas had");
+        }
+        Ok(())
     }
 
     /// Why thinning has failed, here or on another node.
@@ -89,16 +115,18 @@ impl NodeKeeper {
 
     fn trouble(&self, now: &Agreed) -> Option<String> {
         self.failure(now).or_else(|| {
-            let due = now.keeping.due_day(&now.facts).filter(|_| now.keeping.making.is_none());
-            let day = due.or_else(|| lead::day_to_finish(&now.keeping))?;
-            let why = self.ledger.is_sound(now, day).err()?;
+            let (keeping, facts) = (&now.keeping, &now.facts);
+            let due = Some(keeping.next_day(facts.first_day))
+                .filter(|day| keeping.making.is_none() && *day < keeping.due_before(facts.today.unwrap_or(0)));
+            let mut days = due.into_iter().chain(lead::days_to_finish(now));
+            let (day, why) = days.find_map(|day| Some((day, self.ledger.is_sound(now, day).err()?)))?;
             Some(format!("{} waits: {why}", Date(day)))
         })
     }
 
     async fn publish(&self) {
         describe_gauge!(
-            "vt_thinning_days_waiting",
+            "vt_thinning_partitions_waiting",
             "days with spans on this node that are old enough to be thinned, and are not thinned yet"
         );
         describe_gauge!(
@@ -109,7 +137,7 @@ impl NodeKeeper {
             let now = self.ledger.agreed();
             let is_failing = now.as_ref().is_some_and(|now| self.failure(now).is_some());
             gauge!("vt_thinning_failing").set(f64::from(u8::from(is_failing)));
-            gauge!("vt_thinning_days_waiting").set(now.map_or(0, |now| self.days_waiting(&now)) as f64);
+            gauge!("vt_thinning_partitions_waiting").set(now.map_or(0, |now| self.days_waiting(&now)) as f64);
             sleep(8 * LOOK).await;
         }
     }
@@ -136,8 +164,8 @@ impl Keeper for NodeKeeper {
             today: now.facts.today,
             days: self.engine.editions_by_day(),
             trouble: self.trouble(&now),
+            undo_seconds: self.engine.bin_period().as_duration().as_secs(),
             keeping: now.keeping,
-            ..KeepReport::default()
         })
     }
 

@@ -1,11 +1,13 @@
 //! Thinning in a store that is alone, step by step and without timers.
 
+mod faults;
+
 use super::NodeKeeper;
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::rows::RowSet;
-use crate::engine::store::testing::{TODAY, config, environment, trace_id};
-use crate::engine::store::{Engine, Environment, Failpoint, Failpoints};
-use crate::leaf::Leaf;
+use crate::engine::store::testing::{TODAY, assert_sound, config, environment, trace_id};
+use crate::engine::store::{Engine, Environment, Failpoint, Failpoints, Sight, View};
+use crate::leaf::{EditionOrder, Leaf};
 use common::cluster::{
     Closing, Extent, KeepOrder, KeepRule, KeepRules, Keeper as _, Keeping, Placement, ReplicaWrite, RequestPart,
     RuleTenants, SlotSet, TenantChange, TenantPolicy, ThinStage,
@@ -64,6 +66,11 @@ fn span(trace: u64, number: u64) -> Span {
     }
 }
 
+fn day_of_span(trace: TraceId, id: SpanId) -> u32 {
+    let (trace, number) = (u128::from_be_bytes(trace.0) as u64, u64::from_be_bytes(id.0));
+    span(trace - 1, number - 1).start.day()
+}
+
 async fn write(engine: &Engine, tenant: TenantId, spans: &[Span]) -> Result<(), WriteError> {
     let otlp = protobuf(spans).into();
     let request_id = RequestId::of(tenant, &protobuf(spans));
@@ -105,7 +112,7 @@ fn rule(tenants: Vec<RuleTenants>, filter: Filter, stages: Vec<Stage>) -> KeepRu
 }
 
 /// What has failed, of the first tenant only; and traces of fewer than three spans, as which a part of one over midnight looks.
-fn rules() -> KeepOrder {
+fn keep_rules() -> KeepRules {
     let (account, project) = (0, None);
     let failed = Filter::text_equals(Column::Field(SpanField::Name), "failed");
     let short = Stage::Where {
@@ -113,7 +120,7 @@ fn rules() -> KeepOrder {
         how: Comparison::Less,
         right: Scalar::Value(AttrValue::Int(3)),
     };
-    KeepOrder::SetRules(Some(KeepRules {
+    KeepRules {
         keep: vec![
             rule(vec![RuleTenants { account, project }], failed, Vec::new()),
             rule(Vec::new(), Filter::All, vec![short]),
@@ -121,7 +128,7 @@ fn rules() -> KeepOrder {
         full_days: 2,
         one_in: ONE_IN,
         text: String::new(),
-    }))
+    }
 }
 
 /// What queries are to see where these days are thinned.
@@ -144,7 +151,11 @@ fn expected(thinned: &[u32]) -> Seen {
 }
 
 fn seen(engine: &Engine) -> Seen {
-    let (view, mut all) = (engine.view(), Seen::new());
+    seen_in(&engine.view())
+}
+
+fn seen_in(view: &View) -> Seen {
+    let mut all = Seen::new();
     let mut add = |batch: &SpanBatch, first: u32, current: Option<&RowSet>| {
         let mut reader = SpanReader::new(batch);
         for row in (0..batch.rows.len()).filter(|row| current.is_none_or(|of| of.contains(first + *row as u32))) {
@@ -170,26 +181,35 @@ fn open(path: &Path, failpoints: Failpoints) -> Arc<NodeKeeper> {
         failpoints,
         ..environment()
     };
+    open_in(path, environment)
+}
+
+fn open_in(path: &Path, environment: Environment) -> Arc<NodeKeeper> {
     NodeKeeper::alone(Engine::open_in(config(path, &["--retentionPeriod=30d"]), environment).unwrap())
 }
 
 async fn filled(path: &Path) -> Arc<NodeKeeper> {
     let keeper = open(path, Failpoints::default());
     fill(&keeper.engine).await;
-    keeper.order(rules()).await.unwrap();
+    keeper.order(KeepOrder::SetRules(Some(keep_rules()))).await.unwrap();
     keeper
+}
+
+/// One round of the leader.
+async fn lead(keeper: &NodeKeeper) {
+    for change in keeper.steps(&keeper.ledger.agreed().unwrap()).into_iter().flatten() {
+        keeper.ledger.change(change).await.unwrap();
+    }
 }
 
 /// Does all that there is to do. At no step do queries see anything but one edition of each day.
 async fn settle(keeper: &NodeKeeper) -> Result<(), WriteError> {
     for _ in 0..20 {
-        let before = keeper.ledger.agreed().unwrap();
-        for change in keeper.steps(&before).into_iter().flatten() {
-            keeper.ledger.change(change).await?;
-        }
-        keeper.step(&mut None).await?;
+        let before = keeper.engine.keeping();
+        lead(keeper).await;
+        keeper.step().await?;
         assert_one_edition(keeper);
-        if keeper.engine.keeping() == before.keeping && keeper.engine.surplus().is_none() {
+        if keeper.engine.keeping() == before && keeper.engine.surplus().is_none() {
             return Ok(());
         }
     }
@@ -246,6 +266,41 @@ async fn days_are_thinned_undone_redone_and_deleted() {
     );
     assert!(keeper.order(KeepOrder::Undo { day: DAY }).await.is_err());
     assert!(seen(&keeper.engine) == expected(&[DAY - 1, DAY]));
+
+    keeper.engine.shutdown().await.unwrap();
+    drop(keeper);
+    let engine = open(dir.path(), Failpoints::default()).engine.clone();
+    engine.force_merge().await.unwrap();
+    engine.expire().await.unwrap();
+    assert_sound(&engine);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_day_that_is_judged_in_portions_comes_to_the_same() {
+    let dir = tempfile::tempdir().unwrap();
+    let (keeper, rules) = (filled(dir.path()).await, keep_rules());
+    let mut editions = Vec::new();
+    for portion in [u64::MAX, 100, 1] {
+        let order = EditionOrder {
+            day: DAY,
+            rules: &rules,
+            extent: Extent::all(16),
+            portion,
+            is_wanted: &|| true,
+        };
+        let tallies = Leaf(&keeper.engine).make_edition(&order).await.unwrap();
+        let (thinned, _) = keeper.engine.view_for(Sight::Thinned, TimeRange::ALL, None);
+        editions.push((tallies, seen_in(&thinned)));
+        // No state knows of it.
+        assert!(seen(&keeper.engine) == expected(&[]));
+    }
+    let mut kept = expected(&[DAY]);
+    kept.retain(|(_, trace, id, _)| day_of_span(*trace, *id) == DAY);
+    assert!(
+        editions
+            .iter()
+            .all(|(tallies, seen)| *tallies == editions[0].0 && *seen == kept)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -289,10 +344,8 @@ async fn a_state_that_has_forgotten_a_final_day_neither_hides_nor_deletes_it() {
     keeper.engine.change_own_keeping(forget).await.unwrap().unwrap();
     let mut failures = 0;
     for _ in 0..3 {
-        for change in keeper.steps(&keeper.ledger.agreed().unwrap()).into_iter().flatten() {
-            keeper.ledger.change(change).await.unwrap();
-        }
-        failures += usize::from(keeper.step(&mut None).await.is_err());
+        lead(&keeper).await;
+        failures += usize::from(keeper.step().await.is_err());
     }
     assert_eq!(failures, 2, "the first day is thinned again, and the second cannot be");
     assert!(seen(&keeper.engine) == expected(&[DAY - 1, DAY]));
@@ -345,10 +398,7 @@ async fn an_undo_does_not_bring_back_what_a_tenant_no_longer_keeps() {
     let first = engine.editions_by_day()[&(DAY - 1)];
     keeper.order(KeepOrder::Undo { day: DAY - 1 }).await.unwrap();
 
-    let of_first_day = |(_, trace, id, _): &&(TenantId, TraceId, SpanId, u32)| {
-        let (trace, number) = (u128::from_be_bytes(trace.0) as u64, u64::from_be_bytes(id.0));
-        span(trace - 1, number - 1).start.day() == DAY - 1
-    };
+    let of_first_day = |(_, trace, id, _): &&(TenantId, TraceId, SpanId, u32)| day_of_span(*trace, *id) == DAY - 1;
     let left = |thinned: &[u32]| {
         let mut all = expected(thinned);
         all.retain(|of| of.0 != OTHER || !of_first_day(&of));

@@ -1,10 +1,11 @@
 //! Makes the editions that the others wait for, and deletes those that nobody will see again. One task does both, and goes by the
 //! newest state for each: so it never deletes what it has said that it has made. A failure never ends the node.
 
+use super::ledger::Agreed;
 use super::{LOOK, NodeKeeper};
 use crate::engine::store::Failpoint;
 use crate::leaf::{EditionOrder, Leaf};
-use common::cluster::{BinTime, KeepChange, Keeping, Made, Making};
+use common::cluster::{BinTime, KeepChange, KeepRules, Keeping, Made, Making};
 use common::contract::WriteError;
 use common::date::Date;
 use common::time::UnixNanos;
@@ -14,35 +15,49 @@ use tokio::time::{Instant, sleep};
 /// After a failure; each pause is twice as long as the one before.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(600));
 
+/// See [`EditionOrder::portion`].
+const PORTION: u64 = 4 << 20;
+
+/// What the task remembers from one step to the next. It is all about one danger: what a node has told of its edition may reach the others
+/// although it seemed not to. Then the edition is shown, and must not be in the middle of being made anew.
+#[derive(Default)]
+pub(super) struct Worker {
+    /// The edition that is still awaited of this node, once it is made
+    made: Option<Made>,
+    /// No earlier process has told of an attempt that is not over
+    is_only_teller: bool,
+}
+
 impl NodeKeeper {
     pub(super) async fn work(&self) {
-        let (mut pause, mut last) = (PAUSES.0, None);
+        let mut pause = PAUSES.0;
         loop {
             sleep(LOOK).await;
             let before = self.ledger.keeping();
-            let outcome = self.step(&mut last).await;
+            let outcome = self.step().await;
             *self.failure.lock() = outcome.as_ref().err().map(ToString::to_string);
             let Err(why) = outcome else {
                 pause = PAUSES.0;
                 continue;
             };
             tracing::warn!(%why, "an edition of a day cannot be made or deleted yet; trying again");
-            // Other rules, or another attempt, are tried at once.
+            // Other rules are tried at once, and an order that makes room is carried out.
             let begun = Instant::now();
-            while begun.elapsed() < pause && self.ledger.keeping().attempts == before.attempts {
+            while begun.elapsed() < pause && self.ledger.keeping() == before {
                 sleep(LOOK).await;
             }
             pause = (pause * 2).min(PAUSES.1);
         }
     }
 
-    /// `last` is the edition that was made last.
-    pub(super) async fn step(&self, last: &mut Option<Made>) -> Result<(), WriteError> {
+    pub(super) async fn step(&self) -> Result<(), WriteError> {
         self.ledger.hand_over().await?;
         // First, as it makes room; and neither holds up the other.
         let deleted = self.delete_surplus().await;
         if self.awaits_this_node(&self.ledger.keeping()).is_some() {
-            self.make(last).await?;
+            self.take_part().await?;
+        } else {
+            self.worker.lock().made = None;
         }
         deleted
     }
@@ -60,52 +75,86 @@ impl NodeKeeper {
         (keeping.making.as_ref()).filter(|making| making.awaited.contains(&self.ledger.id()))
     }
 
-    async fn make(&self, last: &mut Option<Made>) -> Result<(), WriteError> {
+    /// Makes the edition that is awaited, unless it has, and tells of it.
+    async fn take_part(&self) -> Result<(), WriteError> {
         let now = self.ledger.newest().await?;
         let (Some(making), Some(rules)) = (self.awaits_this_node(&now.keeping), &now.keeping.rules) else {
             return Ok(());
         };
-        let (day, attempt) = (making.day, making.attempt);
-        let is_wanted = || (self.ledger.keeping().making.as_ref()).is_some_and(|making| making.attempt == attempt);
-        // What seemed not to reach the others may still: then the edition is shown, and must not be in the middle of being made anew.
-        let made = match last.take().filter(|made| made.attempt == attempt) {
+        if self.end_inherited(making).await? {
+            return Ok(());
+        }
+        let known = self.worker.lock().made.clone();
+        let made = match known.filter(|made| made.attempt == making.attempt) {
             Some(made) => made,
-            None => {
-                let order = EditionOrder {
-                    day,
-                    rules,
-                    extent: self.ledger.own_extent(&now).await?,
-                    is_wanted: &is_wanted,
-                };
-                match self.make_edition(&order, attempt).await {
-                    Err(_) if !is_wanted() => return Ok(()),
-                    made => made.map_err(|why| WriteError::Unavailable(format!("{}: {why}", Date(day))))?,
-                }
-            }
+            None => match self.make(&now, making, rules).await {
+                Err(_) if !self.is_running(making) => return Ok(()),
+                made => made.map_err(|why| WriteError::Unavailable(format!("{}: {why}", Date(making.day))))?,
+            },
         };
-        let time = BinTime::new(0, self.engine.bin_period().as_duration(), UnixNanos::now());
-        let made = last.insert(Made { time, ..made }).clone();
-        match self.ledger.change(KeepChange::Made(made)).await {
+        self.worker.lock().made = Some(made.clone());
+        let time = self.time_to_undo();
+        match self.ledger.change(KeepChange::Made(Made { time, ..made })).await {
             // The attempt was given up.
             Err(WriteError::Invalid(_)) => Ok(()),
             told => told.and_then(|()| Ok(self.engine.hit(Failpoint::EditionTold)?)),
         }
     }
 
-    async fn make_edition(&self, order: &EditionOrder<'_>, attempt: u64) -> Result<Made, WriteError> {
-        let begun = Instant::now();
-        let tallies = Leaf(&self.engine).make_edition(order).await?;
+    /// Gives up an attempt that an earlier process may have told of. Whether it has: the edition is shown by then, or never.
+    async fn end_inherited(&self, making: &Making) -> Result<bool, WriteError> {
+        if self.worker.lock().is_only_teller {
+            return Ok(false);
+        }
+        let stored = self.engine.editions_by_day().remove(&making.day);
+        let is_inherited = stored.is_some_and(|editions| editions.thinned.spans > 0);
+        if is_inherited {
+            let attempt = making.attempt;
+            self.ledger.change(KeepChange::GiveUp { attempt }).await?;
+            // This node must not go on by a state that still has the attempt.
+            self.ledger.newest().await?;
+        }
+        self.worker.lock().is_only_teller = true;
+        Ok(is_inherited)
+    }
+
+    fn is_running(&self, making: &Making) -> bool {
+        (self.ledger.keeping().making.as_ref()).is_some_and(|now| now.attempt == making.attempt)
+    }
+
+    fn time_to_undo(&self) -> BinTime {
+        BinTime::new(0, self.engine.bin_period().as_duration(), UnixNanos::now())
+    }
+
+    async fn make(&self, now: &Agreed, making: &Making, rules: &KeepRules) -> Result<Made, WriteError> {
+        let (day, begun) = (making.day, Instant::now());
+        let order = EditionOrder {
+            day,
+            rules,
+            extent: self.ledger.own_extent(now).await?,
+            portion: PORTION,
+            is_wanted: &|| self.is_running(making),
+        };
+        // With the days beside it: they say which traces go over midnight.
+        let around = day.saturating_sub(1)..=day + 1;
+        self.even_out(around, &now.keeping.uneven).await?;
+        let tallies = Leaf(&self.engine).make_edition(&order).await;
+        if matches!(tallies, Err(WriteError::ReadOnly { .. })) && self.is_running(making) {
+            // Half an edition must not keep the disk full until the next try.
+            self.engine.clear_edition(day).await?;
+        }
+        let tallies = tallies?;
         let spans: u64 = tallies.values().map(|tally| tally.before).sum();
         if spans > 0 {
             let kept: u64 = tallies.values().map(|tally| tally.after).sum();
-            tracing::info!(day = %Date(order.day), spans, kept, took = ?begun.elapsed(), "made the thinned edition of a day");
+            tracing::info!(day = %Date(day), spans, kept, took = ?begun.elapsed(), "made the thinned edition of a day");
         }
         Ok(Made {
             node: self.ledger.id(),
-            attempt,
+            attempt: making.attempt,
             tallies,
-            next_day: self.engine.next_day_after(order.day),
-            time: BinTime::new(0, Duration::ZERO, UnixNanos(0)),
+            next_day: self.engine.next_day_after(day),
+            time: self.time_to_undo(),
         })
     }
 }

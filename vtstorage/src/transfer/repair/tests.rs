@@ -2,12 +2,15 @@
 
 use super::*;
 use crate::cluster::testing::{alone, new_member};
+use crate::engine::error::StorageError;
 use crate::engine::store::testing::{TODAY, assert_holds, message, open, spans, trace_id, write};
 use crate::hints::Pace;
 use crate::transfer::balance::Balance;
 use crate::transfer::metrics::TransferMetrics;
 use async_trait::async_trait;
-use common::cluster::{HintCount, NodeAnswers, NodeQuery, PeerNode, Pulls, ReplicaWrite, RequestPart, StorageNode};
+use common::cluster::{
+    HintCount, NodeAnswers, NodeQuery, PeerNode, Pulled, Pulls, ReplicaWrite, RequestPart, StorageNode,
+};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{RequestId, TenantId};
 

@@ -1,5 +1,7 @@
 //! The steps of a day, and what holds them up.
 
+mod random;
+
 use crate::cluster::testing::{World, settled};
 use crate::cluster::*;
 use crate::ids::Epoch;
@@ -99,10 +101,14 @@ fn replicas_that_differ_show_nothing_and_an_operator_gets_past_them() {
     }
     assert_eq!(stage(&world), None);
     assert!(world.state().keeping.making.as_ref().unwrap().differs.is_some());
+    keep(&mut world, KeepChange::GiveUp { attempt: 1 }).unwrap();
+    keep(&mut world, KeepChange::Begin { day: DAY }).unwrap();
+    assert!(world.state().keeping.uneven.iter().eq([Slot(0)]));
     order(&mut world, KeepOrder::Undo { day: DAY }).unwrap();
+    assert!(world.state().keeping.uneven.is_empty());
     assert_eq!(
         (stage(&world), world.state().final_before()),
-        (Some(ThinStage::Undone), DAY + 1)
+        (Some(ThinStage::Undone), DAY + 2)
     );
 }
 
@@ -148,6 +154,59 @@ fn a_day_is_final_only_when_its_time_is_over_and_no_copy_is_missing() {
 }
 
 #[test]
+fn a_full_disk_does_not_wait_for_its_own_mark_to_be_lifted() {
+    let (mut world, node) = (shown(), NodeId(2));
+    order(&mut world, KeepOrder::Confirm { day: DAY }).unwrap();
+    world.run(&Command::Mark { node }).unwrap();
+    assert!(keep(&mut world, KeepChange::Finish { day: DAY }).is_err());
+    world.state.as_mut().unwrap().members.get_mut(&node).unwrap().full = true;
+    keep(&mut world, KeepChange::Finish { day: DAY }).unwrap();
+}
+
+#[test]
+fn a_day_is_thinned_anew_when_a_loss_is_accepted() {
+    let mut world = shown();
+    (1..=2).for_each(|node| world.lose_disk(node, 9));
+    world.run(&Command::AcceptLoss).unwrap();
+    assert_eq!(stage(&world), Some(ThinStage::Again));
+}
+
+#[test]
+fn no_day_is_closed_while_hints_wait_and_closing_ends_no_attempt() {
+    let (mut world, close) = (making(), KeepChange::Close { before: DAY + 3 });
+    let (day, is_jump) = (TODAY + 1, false);
+    world.run(&Command::SetToday { day, is_jump }).unwrap();
+    world.run(&Command::Mark { node: NodeId(2) }).unwrap();
+    assert!(keep(&mut world, close.clone()).is_err());
+    world.lift(2);
+    keep(&mut world, close).unwrap();
+    assert_eq!(world.state().keeping.closed_before(), DAY + 3);
+    assert!(world.state().keeping.making.is_some());
+}
+
+#[test]
+fn days_take_spans_again_when_a_clock_that_was_ahead_is_set_right() {
+    let mut world = shown();
+    assert_eq!(keep(&mut world, KeepChange::Reopen), Ok(Vec::new()));
+    let (day, is_jump, closing) = (DAY, true, world.state().epoch);
+    world.run(&Command::SetToday { day, is_jump }).unwrap();
+    keep(&mut world, KeepChange::Reopen).unwrap();
+    let state = world.state();
+    let closed = [closing, state.epoch].map(|epoch| state.keeping.closed_at(epoch));
+    assert_eq!((closed, state.complete_before()), ([DAY + 2, DAY - 1], DAY - 1));
+    assert_eq!((stage(&world), state.keeping.next_day(0)), (None, DAY - 1));
+
+    let mut world = shown();
+    order(&mut world, KeepOrder::Confirm { day }).unwrap();
+    keep(&mut world, KeepChange::Finish { day }).unwrap();
+    world.run(&Command::SetToday { day, is_jump }).unwrap();
+    keep(&mut world, KeepChange::Reopen).unwrap();
+    let keeping = &world.state().keeping;
+    assert_eq!((keeping.closed_before(), keeping.to_reopen(day)), (DAY + 1, None));
+    assert_eq!(stage(&world), Some(ThinStage::Final));
+}
+
+#[test]
 fn an_undone_day_stays_whole_until_it_is_redone() {
     let mut world = shown();
     order(&mut world, KeepOrder::Undo { day: DAY }).unwrap();
@@ -166,7 +225,7 @@ fn an_undone_day_stays_whole_until_it_is_redone() {
 
 #[test]
 fn it_is_written_as_the_release_that_brought_it_did() {
-    let written = r#"{"rules":{"keep":[],"full_days":2,"one_in":10,"text":""},"closings":[{"from":E,"before":999}],"judged_before":999,"left_before":0,"days":{"997":{"stage":{"Undoable":{"left_seconds":100,"until":5100}},"one_in":10,"spans_before":20,"spans_after":2,"epoch":E}},"making":null,"attempts":1}"#;
+    let written = r#"{"rules":{"keep":[],"full_days":2,"one_in":10,"text":""},"closings":[{"from":E,"before":999}],"judged_before":999,"left_before":0,"days":{"997":{"stage":{"Undoable":{"left_seconds":100,"until":5100}},"one_in":10,"spans_before":20,"spans_after":2,"epoch":E}},"making":null,"attempts":1,"uneven":{"words":[]}}"#;
     let world = shown();
     let written = written.replace('E', &world.state().epoch.0.to_string());
     assert_eq!(

@@ -16,10 +16,12 @@ use super::misplaced;
 use crate::engine::error::StorageError;
 use crate::reserve::Reserve;
 use common::cluster::Incarnation;
+use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The version of a new directory.
 const FIRST_FORMAT: u32 = 1;
@@ -36,8 +38,10 @@ pub(crate) struct Directory {
     /// In the file as 32 hexadecimal digits
     pub(crate) incarnation: Incarnation,
     pub(crate) reserve: Arc<Reserve>,
-    /// Whether this process has raised the format
-    has_editions: parking_lot::Mutex<bool>,
+    /// Whether it has the format that allows them
+    has_editions: AtomicBool,
+    /// Held by who raises the format
+    raising: Mutex<()>,
     _lock: File,
 }
 
@@ -62,23 +66,29 @@ impl Directory {
         let lock = lock(&path.join("lock"))?;
         let reserve = path.join("reserve");
         let reserve = Reserve::open(&reserve).map_err(|e| failed(&reserve, &e))?;
-        check_format(&data.join("format"))?;
+        let format = check_format(&data.join("format"))?;
         let incarnation = incarnation(&data.join("incarnation"))?;
         Ok(Self {
             data,
             incarnation,
             reserve: Arc::new(reserve),
-            has_editions: false.into(),
+            has_editions: (format > FIRST_FORMAT).into(),
+            raising: Mutex::default(),
             _lock: lock,
         })
     }
 
+    /// False as long as no span of a thinned edition was ever stored.
+    pub(crate) fn may_have_editions(&self) -> bool {
+        self.has_editions.load(Ordering::SeqCst)
+    }
+
     /// To be called before a span of a thinned edition is stored.
     pub(crate) fn allow_editions(&self) -> Result<(), StorageError> {
-        let mut is_raised = self.has_editions.lock();
-        if !*is_raised {
+        let _raising = self.raising.lock();
+        if !self.may_have_editions() {
             write(&self.data.join("format"), &format!("{FORMAT_LABEL}{FORMAT}\n"))?;
-            *is_raised = true;
+            self.has_editions.store(true, Ordering::SeqCst);
         }
         Ok(())
     }
@@ -119,16 +129,16 @@ fn lock(path: &Path) -> Result<File, StorageError> {
     }
 }
 
-fn check_format(path: &Path) -> Result<(), StorageError> {
+fn check_format(path: &Path) -> Result<u32, StorageError> {
     let Some(text) = read(path)? else {
-        return write(path, &format!("{FORMAT_LABEL}{FIRST_FORMAT}\n"));
+        return write(path, &format!("{FORMAT_LABEL}{FIRST_FORMAT}\n")).map(|()| FIRST_FORMAT);
     };
     let version = text
         .trim()
         .strip_prefix(FORMAT_LABEL.trim())
         .and_then(|v| v.trim().parse::<u32>().ok());
     match version {
-        Some(FIRST_FORMAT | FORMAT) => Ok(()),
+        Some(known @ (FIRST_FORMAT | FORMAT)) => Ok(known),
         Some(found) if found > FORMAT => Err(StorageError::newer("the data directory", found, FORMAT)),
         _ => Err(failed(path, &format!("not a version of the format: {:?}", text.trim()))),
     }

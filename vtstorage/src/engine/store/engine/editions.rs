@@ -98,7 +98,7 @@ impl Engine {
     }
 
     /// Has all of a day in blocks, and deletes what an earlier attempt has left of its thinned edition. That must not be shown.
-    pub(crate) async fn begin_edition(&self, day: u32) -> Result<(), StorageError> {
+    pub(crate) async fn clear_edition(&self, day: u32) -> Result<(), StorageError> {
         self.flush().await?;
         let inner = self.inner.clone();
         background::done(move || inner.delete_thinned(day)).await
@@ -115,8 +115,8 @@ impl Engine {
     /// # Errors
     /// When the disk fails, or a block cannot be read. What was deleted until then stays so.
     pub async fn delete_surplus(&self, surplus: Surplus) -> Result<(), StorageError> {
-        let (inner, editions) = (self.inner.clone(), self.inner.editions.get());
-        background::done(move || inner.delete_surplus(surplus.0, &editions)).await
+        let inner = self.inner.clone();
+        background::done(move || inner.delete_surplus(surplus.0)).await
     }
 
     pub(crate) fn hit(&self, point: Failpoint) -> Result<(), StorageError> {

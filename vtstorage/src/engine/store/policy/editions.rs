@@ -3,7 +3,7 @@
 //! A row is of the thinned edition if its epoch says so ([`Epoch::is_thinned`]). So both editions are ordinary spans in ordinary
 //! blocks, and what keeps them apart is only which of them a view has.
 
-use common::cluster::{Keeping, ThinStage};
+use common::cluster::{Keeping, ThinStage, ThinnedDay};
 use common::ids::Epoch;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,47 +31,64 @@ pub(crate) struct Editions {
 }
 
 impl Editions {
-    /// Whether nothing has ever been thinned, so that all rows are seen.
-    pub(crate) fn are_unused(&self) -> bool {
-        self.keeping.attempts == 0 && self.thinned_for_good.is_empty()
-    }
-
-    /// The same of this day and later ones.
+    /// All of the whole edition of this day and of later ones is seen.
     pub(crate) fn first_untouched_day(&self) -> u32 {
         let own = self.thinned_for_good.last().map_or(0, |day| day + 1);
         let agreed = self.keeping.days.last_key_value().map_or(0, |(day, _)| day + 1);
-        own.max(agreed).max(self.keeping.closed_before())
+        own.max(agreed)
     }
 
     /// Whether rows of a day that are stored under an epoch are in sight.
     pub(crate) fn has(&self, sight: Sight, day: u32, epoch: Epoch) -> bool {
-        let is_for_good = self.thinned_for_good.contains(&day);
-        let shown = self.keeping.days.get(&day).filter(|of| of.is_shown());
-        let Some(shown) = shown.filter(|_| sight != Sight::Thinned) else {
-            return match sight {
-                Sight::Thinned => epoch.is_thinned(),
-                Sight::Copies if is_for_good => true,
-                _ => epoch.is_thinned() == is_for_good,
-            };
-        };
-        let is_final = is_for_good || shown.stage == ThinStage::Final;
-        match epoch.is_thinned() {
-            true => is_final || sight != Sight::Fullest,
-            false => epoch > shown.epoch || (!is_final && sight != Sight::Shown),
+        self.of_day(day).has(sight, epoch)
+    }
+
+    /// For who asks about many blocks of a day.
+    pub(crate) fn of_day(&self, day: u32) -> DayInSight {
+        DayInSight {
+            shown: self.keeping.days.get(&day).copied().filter(ThinnedDay::is_shown),
+            is_for_good: self.thinned_for_good.contains(&day),
+            is_being_made: self.keeping.making.as_ref().is_some_and(|of| of.day == day),
+        }
+    }
+}
+
+/// The editions of one day.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DayInSight {
+    /// Where queries see the thinned one
+    shown: Option<ThinnedDay>,
+    is_for_good: bool,
+    is_being_made: bool,
+}
+
+impl DayInSight {
+    /// Whether rows that are stored under an epoch are in sight.
+    pub(crate) fn has(&self, sight: Sight, epoch: Epoch) -> bool {
+        let is_thinned = epoch.is_thinned();
+        match (sight, self.shown) {
+            (Sight::Thinned, _) => is_thinned,
+            (Sight::Copies, None) if self.is_for_good => true,
+            (_, None) => is_thinned == self.is_for_good,
+            // They come from a part of the cluster that had gone on alone, and may have thinned them by itself.
+            (_, Some(shown)) if epoch.placed() > shown.epoch => !is_thinned || self.is_for_good,
+            (_, Some(shown)) if self.is_for_good || shown.stage == ThinStage::Final => is_thinned,
+            (Sight::Shown, Some(_)) => is_thinned,
+            (Sight::Fullest, Some(_)) => !is_thinned,
+            (Sight::Copies, Some(_)) => true,
         }
     }
 
     /// Whether such rows are never seen again, if these are the newest editions.
-    pub(crate) fn is_surplus(&self, day: u32, epoch: Epoch) -> bool {
-        let is_being_made = epoch.is_thinned() && self.keeping.making.as_ref().is_some_and(|of| of.day == day);
-        !is_being_made && !self.has(Sight::Copies, day, epoch)
+    pub(crate) fn is_surplus(&self, epoch: Epoch) -> bool {
+        let is_being_made = epoch.is_thinned() && self.is_being_made;
+        !is_being_made && !self.has(Sight::Copies, epoch)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::ThinnedDay;
 
     const UNDOABLE: ThinStage = ThinStage::Undoable {
         left_seconds: 1,
@@ -95,7 +112,9 @@ mod tests {
             keeping: keeping.into(),
             thinned_for_good: is_for_good.then_some(5).into_iter().collect(),
         };
-        assert!(!editions.is_surplus(5, Epoch(4)), "it was never judged");
+        assert!(!editions.of_day(5).is_surplus(Epoch(4)), "it was never judged");
+        let of_a_part = [Epoch(4), Epoch(4).thinned()].map(|epoch| editions.has(Sight::Shown, 5, epoch));
+        assert!(is_for_good || of_a_part == [true, false]);
         [Sight::Shown, Sight::Fullest, Sight::Copies].map(|sight| {
             (
                 editions.has(sight, 5, Epoch(3)),

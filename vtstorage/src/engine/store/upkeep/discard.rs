@@ -7,6 +7,7 @@ use crate::engine::block::{Caching, KeptRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use crate::engine::store::control::background;
+use crate::engine::store::disk::blocks::Traces;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::View;
 use common::cluster::{Extent, Slot, SlotSet};
@@ -74,6 +75,18 @@ fn in_extent(block: &StoredBlock, extent: &Extent) -> Result<Option<RowSet>, Sto
     Ok(Some(all).filter(|all| !all.is_empty()))
 }
 
+/// Of a block that is about to go.
+fn index_entries(block: &StoredBlock) -> Result<Traces, StorageError> {
+    let (open, mut entries) = (block.open()?, Traces::new());
+    for tenant in open.header.tenants.iter().map(|of| TenantId(of.tenant)) {
+        let traces = open.rows(Caching::Skip).traces(tenant)?;
+        entries.extend(traces.iter().map(|(trace, _)| (tenant, trace.hash())));
+    }
+    // The stored header goes with the commit; queries with older views go on reading the block.
+    block.hold(open.header);
+    Ok(entries)
+}
+
 impl StoreInner {
     /// Until no block has rows of the extent: a merge may bring one up while others are being replaced.
     fn discard_from_blocks(&self, extent: &Extent) -> Result<u64, StorageError> {
@@ -92,6 +105,14 @@ impl StoreInner {
                 return Ok(dropped);
             }
         }
+    }
+
+    /// As [`Self::replace_without`] of all rows. Of its spans, only the trace ids are read: by them it is taken out of the index.
+    pub(crate) fn drop_block(&self, block: Arc<StoredBlock>) -> Result<u64, StorageError> {
+        let traces = index_entries(&block).inspect_err(|e| self.damages.unreadable(&block, e))?;
+        let (day, rows) = (block.day, u64::from(block.summary.rows));
+        let is_dropped = self.replace_blocks(day, &[(block, traces)], Sources::default())?;
+        Ok(if is_dropped { rows } else { 0 })
     }
 
     /// Replaces a block, unless a merge has meanwhile. Gives the number of rows that are gone.

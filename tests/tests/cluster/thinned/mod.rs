@@ -1,10 +1,14 @@
-//! Old days are thinned while nodes stop at each step, a disk is lost, a node joins and a trace is erased. Every complete answer has
-//! each trace whole, once, and with its weight; an undo brings all back.
+//! Old days are thinned while something goes wrong. Every complete answer has each trace whole, once, and with its weight; an undo brings
+//! all back.
+
+mod in_bucket;
+mod long;
 
 use super::{joined, under_load};
-use common::cluster::{KeepOrder, KeepReport, KeepRule, KeepRules, Keeper as _, ThinStage};
-use common::date::Date;
-use common::ids::{TenantId, TraceId};
+use common::cluster::{
+    KeepOrder, KeepReport, KeepRule, KeepRules, Keeper as _, ReplicaWrite, RequestPart, Slot, StorageNode as _,
+};
+use common::ids::{RequestId, TenantId, TraceId};
 use common::query::traces::SummariesQuery;
 use common::query::{Column, Filter, Order, Plan, Shape, SpanField};
 use common::rpc::{Credentials, RemoteNode, Secret};
@@ -15,12 +19,9 @@ use prost::Message as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, Instant};
 use tests::cluster::{Cluster, Layout};
 use tests::load::request_of;
-use tests::process::{Options, PATIENCE, Program, Server};
-use tests::vtctl::{vtctl, vtctl_json};
-use vtstorage::engine::store::Failpoint;
+use tests::process::Server;
 
 const SECRET: &str = "the secret of this cluster, long enough";
 const TRACES: u64 = 240;
@@ -45,6 +46,11 @@ impl Days {
     }
 
     fn request(&self, traces: impl Iterator<Item = u64>) -> Vec<u8> {
+        self.request_of("old", traces)
+    }
+
+    /// Only the service `old` is looked at.
+    fn request_of(&self, service: &str, traces: impl Iterator<Item = u64>) -> Vec<u8> {
         let span = |(trace, number): (u64, u64)| {
             let day = self.day_of(trace) + u32::from(number == 2 && trace % 25 == 1);
             let start = u64::from(day) * NANOS_PER_DAY + trace * 1_000 + number;
@@ -63,7 +69,7 @@ impl Days {
             }
         };
         let spans = traces.flat_map(|trace| (0..3).map(move |number| (trace, number)));
-        request_of("old", spans.map(span).collect()).encode_to_vec()
+        request_of(service, spans.map(span).collect()).encode_to_vec()
     }
 
     fn send(&self, cluster: &Cluster) {
@@ -206,132 +212,50 @@ fn filled(layout: &Layout) -> (Cluster, Days) {
     (cluster, days)
 }
 
+/// Stores a failed trace of the first day on one of its replicas only, as a write does that is cut off and never sent again.
+fn store_on_one_replica(cluster: &Cluster, days: &Days) {
+    let state = ask(&cluster.storage[0], async |node| node.snapshot(0).await);
+    let (state, trace) = (state.unwrap().unwrap(), 10 * TRACES);
+    let slot = Slot::of(id_of(trace), state.settings.slots);
+    let otlp = days.request_of("stray", [trace].into_iter());
+    let part = RequestPart {
+        id: RequestId(1),
+        slots: [slot].into_iter().collect(),
+        bytes: otlp.len() as u32,
+    };
+    let write = ReplicaWrite {
+        tenant: TenantId(0),
+        epoch: state.epoch,
+        length: part.bytes,
+        parts: vec![part],
+        payload: otlp.into(),
+        compressed: false,
+    };
+    let owner = &state.members[&state.placement.owners(slot)[0]].addr;
+    let owner = (cluster.storage.iter()).find(|node| node.http_addr().to_string() == *owner);
+    ask(owner.unwrap(), async |node| node.write(write).await).unwrap();
+}
+
 #[test]
-fn both_editions_go_with_moves_and_erasures_and_an_undo_brings_all_back() {
+fn replicas_that_differ_come_to_one_edition_though_the_leader_is_killed() {
     let (_turn, folder) = (under_load::turn(), tempfile::tempdir().unwrap());
-    let layout = layout(folder.path());
-    let (mut cluster, mut days) = filled(&layout);
+    let (mut cluster, days) = filled(&layout(folder.path()));
     let (first, second) = (days.first, days.first + 1);
+    store_on_one_replica(&cluster, &days);
     order(&cluster, &rules());
+    let has_begun = |node: &Server| report(node).is_some_and(|report| report.keeping.attempts > 1);
+    cluster.wait("a day with spans is begun", || cluster.storage.iter().any(has_begun));
+    let leader = cluster.wait_for_leader();
+    cluster.storage[leader].kill();
+    cluster.storage[leader].start_again();
     days.wait_for(&cluster, &[first, second]);
+    cluster.wait_for_equal_digests();
 
     let late = days.request(TRACES..TRACES + 1);
     let (status, answer) = cluster.insert[0].post_for_text("/v1/traces", &late);
-    assert!(answer.contains("are closed"), "{status}: {answer}");
-
-    // Only the edition that nobody sees has it.
-    let thinned = days.expected(&[first, second]);
-    let hidden = (0..TRACES).find(|trace| days.day_of(*trace) == first && !thinned.contains_key(trace));
-    let (filter, addr) = (
-        format!("trace_id:={}", id_of(hidden.unwrap())),
-        cluster.select[0].http_addr().to_string(),
-    );
-    vtctl_json(&[
-        "erase", "traces", "--logsql", &filter, "--addr", &addr, "--count", "1", "--yes",
-    ]);
-    days.erased = hidden;
-
-    cluster.storage[1].kill();
-    cluster.storage[1].lose_disk();
-    cluster.storage[1].start_again();
-    cluster.wait_in_sync();
-    cluster.wait_until_moved();
-    cluster.join(&layout);
-    cluster.wait_in_sync();
-    wait_for_editions(&cluster, first, (true, true));
-    cluster.wait_until_moved();
-    days.wait_for(&cluster, &[first, second]);
+    let is_told = answer.contains("3 spans: start time is in a closed day; days before");
+    assert!(is_told, "{status}: {answer}");
 
     order(&cluster, &KeepOrder::Undo { day: first });
-    order(&cluster, &KeepOrder::Confirm { day: second });
-    wait_for_editions(&cluster, first, (true, false));
-    wait_for_editions(&cluster, second, (false, true));
     days.wait_for(&cluster, &[second]);
-    cluster.wait_for_equal_digests();
-}
-
-#[test]
-fn nodes_stop_at_each_step() {
-    let (_turn, folder) = (under_load::turn(), tempfile::tempdir().unwrap());
-    let (mut cluster, days) = filled(&layout(folder.path()));
-    let both = [days.first, days.first + 1];
-    let (making, deleting) = Failpoint::THINNING.split_at(3);
-    stop_at(&mut cluster, &days, making, &[rules()]);
-    days.wait_for(&cluster, &both);
-    stop_at(
-        &mut cluster,
-        &days,
-        deleting,
-        &both.map(|day| KeepOrder::Confirm { day }),
-    );
-    both.iter()
-        .for_each(|day| wait_for_editions(&cluster, *day, (false, true)));
-    days.wait_for(&cluster, &both);
-    cluster.wait_for_equal_digests();
-    let keeping = report(&cluster.storage[0]).unwrap().keeping;
-    assert!(both.iter().all(|day| keeping.days[day].stage == ThinStage::Final));
-}
-
-#[test]
-fn a_cluster_takes_over_the_days_of_a_node_of_its_own() {
-    let (_turn, folder) = (under_load::turn(), tempfile::tempdir().unwrap());
-    let (data, file) = (folder.path().join("data"), folder.path().join("keep.toml"));
-    let (first, erased) = (UnixNanos::now().day() - 6, None);
-    let days = Days { first, erased };
-    let options = Options::of(Program::Single).flag("--retentionPeriod=30d");
-    let mut single = options.data_dir(&data).start();
-    assert_eq!(single.post_for_text("/v1/traces", &days.request(0..TRACES)).0, 200);
-    let text = "keep = [{ name = 'failed', traceql = '{ name = \"failed\" }' }]\nrest = { full = '2d', one_in = 4 }";
-    std::fs::write(&file, text).unwrap();
-    let addr = single.http_addr().to_string();
-    let retention = |words: &[&str]| vtctl(&[&["retention", "--yes", "--addr", &addr], words].concat(), &[]);
-    let set = retention(&["set", "--force", file.to_str().unwrap()]);
-    assert!(set.status.success(), "{set:?}");
-    let deadline = Instant::now() + PATIENCE;
-    while !retention(&["confirm", &Date(first + 1).to_string()]).status.success() {
-        assert!(Instant::now() < deadline, "{}", single.log());
-        std::thread::sleep(Duration::from_millis(200));
-    }
-    single.wait_for_log("deleted the edition");
-    assert!(single.stop().success(), "{}", single.log());
-
-    let one = Layout {
-        storage: 1,
-        data: vec![data],
-        ..layout(folder.path())
-    };
-    let mut cluster = one.clone().start();
-    days.wait_for(&cluster, &[first, first + 1]);
-    cluster.join(&one);
-    cluster.wait_in_sync();
-    wait_for_editions(&cluster, first, (true, true));
-    wait_for_editions(&cluster, first + 1, (false, true));
-    cluster.wait_until_moved();
-    order(&cluster, &KeepOrder::Undo { day: first });
-    wait_for_editions(&cluster, first, (true, false));
-    days.wait_for(&cluster, &[first + 1]);
-}
-
-/// Has each node stop at one of the steps that follow from some orders, and starts it again.
-fn stop_at(cluster: &mut Cluster, days: &Days, points: &[Failpoint], orders: &[KeepOrder]) {
-    for (at, point) in points.iter().enumerate() {
-        // The first day that is judged has no spans.
-        assert!(cluster.storage[at].stop().success());
-        cluster.storage[at].start_again_with_flag(format!("--debug.failpoint={}:2", point.name()));
-        cluster.wait_in_sync();
-    }
-    let mut armed: Vec<usize> = (0..points.len()).collect();
-    orders.iter().for_each(|next| order(cluster, next));
-    while !armed.is_empty() {
-        let stopped = || armed.iter().position(|at| cluster.storage[*at].has_exited());
-        cluster.wait("a node stops", || {
-            // Whatever is complete meanwhile is right.
-            days.check(cluster);
-            stopped().is_some()
-        });
-        let place = stopped().unwrap();
-        let at = armed.remove(place);
-        cluster.storage[at].wait();
-        cluster.storage[at].start_again_without_flag("--debug.failpoint");
-    }
 }
