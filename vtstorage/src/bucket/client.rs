@@ -264,6 +264,7 @@ fn describe_metrics() {
         "How long requests to the bucket took"
     );
     // A rate begins with the first of them only if they were 0 before.
+    counter!("vt_bucket_price_millionths_total").increment(0);
     for verb in [READ, WRITE, LIST, DELETE] {
         counter!("vt_bucket_requests_total", "kind" => verb).increment(0);
         counter!("vt_bucket_errors_total", "kind" => verb).increment(0);
