@@ -1,10 +1,10 @@
 //! What in rules may be a mistake that costs traces. Pure.
 
-use super::texts::Texts;
+use super::texts::{self, Texts};
 use common::cluster::{KeepRule, KeepRules, RuleTenants};
 use common::date::Date;
 use common::ids::TenantId;
-use common::query::{AttrLevel, Column};
+use common::query::{AttrLevel, Column, Filter, Shape};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -43,7 +43,19 @@ pub(super) fn of_rules(rules: &KeepRules, tenants: &BTreeSet<TenantId>) -> Vec<S
         ));
     }
     doubts.extend(rules.keep.iter().filter_map(|rule| of_tenants(rule, tenants)));
+    doubts.extend(rules.keep.iter().filter_map(of_impossible_part));
     doubts
+}
+
+fn of_impossible_part(rule: &KeepRule) -> Option<String> {
+    let plan = rule.search().ok()?;
+    let Shape::Summaries(query) = plan.shape else {
+        return None;
+    };
+    let name = &rule.name;
+    (texts::conditions(&(plan.filter, query.stages)).contains(&&Filter::None)).then(|| {
+        format!("a part of rule {name:?} can meet no span, as span.status = error does, where status = error is meant")
+    })
 }
 
 fn of_tenants(rule: &KeepRule, stored: &BTreeSet<TenantId>) -> Option<String> {
@@ -167,6 +179,14 @@ mod tests {
             of_rules(&rules("{}", ", tenants = ['1', '2:*', '2:1', '3:*']"), &tenants),
             ["rule \"a\" is for tenant 2:1, 3:*, which has no spans"]
         );
+    }
+
+    #[test]
+    fn a_part_that_can_meet_no_span_is_named() {
+        let doubts = |search| of_rules(&rules(search, ""), &BTreeSet::new()).len();
+        assert_eq!(doubts("{ duration > 1s || span.status = error }"), 1);
+        assert_eq!(doubts("{ duration > 1s } || { .kind = server }"), 1);
+        assert_eq!(doubts("{ .a = 1 || genai:cost > 1 || genai:model = `b` }"), 0);
     }
 
     #[test]

@@ -41,7 +41,7 @@ struct RuleForm {
 #[serde(deny_unknown_fields)]
 struct RestForm {
     full: Spanned<Period>,
-    one_in: Spanned<i64>,
+    one_in: Spanned<toml::Value>,
 }
 
 /// The rules of a file. Searches for costs go by these prices for as long as the rules hold.
@@ -72,7 +72,7 @@ pub(super) fn read(text: &str, prices: &Prices) -> Result<KeepRules, String> {
     let rules = KeepRules {
         full_days: full_days(*rest.full.get_ref())
             .map_err(|why| format!("line {}: {why}", line(rest.full.span().start)))?,
-        one_in: one_in(*rest.one_in.get_ref(), &keep)
+        one_in: one_in(rest.one_in.get_ref(), &keep)
             .map_err(|why| format!("line {}: {why}", line(rest.one_in.span().start)))?,
         keep,
         text: text.to_owned(),
@@ -90,7 +90,9 @@ fn full_days(full: Period) -> Result<u32, String> {
     })
 }
 
-fn one_in(number: i64, keep: &[KeepRule]) -> Result<u32, String> {
+fn one_in(value: &toml::Value, keep: &[KeepRule]) -> Result<u32, String> {
+    let number =
+        (value.as_integer()).ok_or("one_in is a whole number without quotes: 20 keeps 5 % of the other traces")?;
     match u32::try_from(number) {
         Ok(0) if keep.is_empty() => Err(
             "one_in = 0 keeps no trace, and there is no rule that does. To delete whole days, set a retention; to thin none: vtctl \
@@ -203,7 +205,7 @@ mod tests {
             (rest("full = '2d', one_in = 0"), "line 2: one_in = 0 keeps no trace"),
             (rest("full = '2d', one_in = 1"), "keeps every trace"),
             (rest("full = '2d', one_in = -5"), "from 2 to"),
-            (rest("full = '2d', one_in = 0.05"), "line 2"),
+            (rest("full = '2d', one_in = 0.05"), "line 2: one_in is a whole number"),
             (rule("tenants = ['1']"), "line 3: rule \"a\": give one of"),
             (rule("traceql = '{}', logsql = '*'"), "give one of"),
             (rule("traceql = ' '"), "is empty"),

@@ -188,7 +188,7 @@ impl Operator {
     }
 }
 
-fn refused(why: String) -> ApiError {
+pub(super) fn refused(why: String) -> ApiError {
     ApiError::new(StatusCode::CONFLICT, why)
 }
 

@@ -2,7 +2,7 @@
 
 use super::days::{Stock, Stores};
 use super::doubts::{self, Keys};
-use super::handlers::Operator;
+use super::handlers::{Operator, refused};
 use super::rewritten::KeptTraces;
 use super::sample::{Amount, DaySample, Fates, Reader, Seen, range_of, searches};
 use super::texts::{self, Texts};
@@ -249,7 +249,7 @@ fn day_to_try(named: Option<Date>, stores: &Stores, stock: &Stock) -> Result<Opt
     let whole: BTreeSet<u32> = stock.0.keys().copied().filter(|day| stores.is_whole(*day)).collect();
     match named {
         Some(Date(day)) if whole.contains(&day) => Ok(Some(day)),
-        Some(day) => Err(ApiError::bad_request(format!(
+        Some(day) => Err(refused(format!(
             "{day} has no spans, is thinned, or is only in the bucket: rules are tried on a day that is whole on the disks"
         ))),
         None => {
