@@ -134,8 +134,8 @@ impl Leaf<'_> {
         let (mut identities, mut weights) = (BySlot::new(), BySlot::new());
         for block in view.blocks().cloned().collect::<Vec<_>>() {
             order.ensure_wanted()?;
-            let (chooser, rest, begun) = (chooser.clone(), self.0.rest_for_queries(), Instant::now());
-            let chosen: Chosen = background::done(move || chooser.choose(&block).inspect(|_| rest(begun))).await?;
+            let (chooser, begun) = (chooser.clone(), Instant::now());
+            let chosen: Chosen = background::done(move || chooser.choose(&block)).await?;
             for (slot, rows) in chosen.rows {
                 written.tallies.entry(slot.0).or_default().before += rows;
             }
@@ -146,12 +146,23 @@ impl Leaf<'_> {
                 self.store_kept(write, slots, written).await?;
             }
             self.0.hit(Failpoint::EditionBlockWritten)?;
+            self.rest_after(begun).await?;
         }
         written.digests.extend(into_digests(identities));
         for (slot, digest) in into_digests(weights) {
             written.tallies.entry(slot.0).or_default().sum = digest.sum;
         }
         Ok(())
+    }
+
+    /// While queries come, many times as long as the work has taken.
+    async fn rest_after(self, begun: Instant) -> Result<(), StorageError> {
+        let rest = self.0.rest_for_queries();
+        let work = move || {
+            rest(begun);
+            Ok(())
+        };
+        background::done(work).await
     }
 
     async fn store_kept(self, mut write: ReplicaWrite, slots: u16, written: &mut Written) -> Result<(), WriteError> {
