@@ -10,6 +10,8 @@ use proptest::prelude::*;
 #[derive(Clone, Debug)]
 enum DayStep {
     Cluster(Step),
+    /// Nodes come or go, and the first move for that is under way
+    Upset(Step),
     /// All that is to be moved is moved
     Settle,
     Begin,
@@ -26,6 +28,7 @@ enum DayStep {
 
 fn day_step() -> impl Strategy<Value = DayStep> {
     let day = DAY;
+    let upset = |node| prop::sample::select(vec![Step::Join(node), Step::Drain(node), Step::Lose(node, 9)]);
     let orders = vec![
         KeepOrder::Undo { day },
         KeepOrder::Redo { day },
@@ -33,7 +36,8 @@ fn day_step() -> impl Strategy<Value = DayStep> {
     ];
     prop_oneof![
         8 => testing::any_step().prop_map(DayStep::Cluster),
-        2 => Just(DayStep::Settle),
+        2 => (1..=NODES).prop_flat_map(upset).prop_map(DayStep::Upset),
+        3 => Just(DayStep::Settle),
         3 => Just(DayStep::Begin),
         3 => (1..=NODES).prop_map(DayStep::Make),
         3 => (1..=NODES).prop_map(DayStep::Tell),
@@ -73,6 +77,11 @@ impl Thinning {
     fn step(&mut self, step: DayStep) {
         match step {
             DayStep::Cluster(step) => self.cluster_step(&step),
+            DayStep::Upset(step) => {
+                for step in [step, Step::Lead, Step::Seal, Step::Lead, Step::Begin(0), Step::Copy(0)] {
+                    self.cluster_step(&step);
+                }
+            }
             DayStep::Settle => self.settle(),
             DayStep::Begin => drop(keep(&mut self.world, KeepChange::Begin { day: DAY })),
             DayStep::Make(node) => self.make(node),
@@ -99,6 +108,9 @@ impl Thinning {
     fn settle(&mut self) {
         (1..=NODES).for_each(|node| self.world.lift(node));
         for _ in 0..20 {
+            if self.world.state().settled_holders().is_ok() {
+                return;
+            }
             for step in [Step::Seal, Step::Lead, Step::Begin(0), Step::Copy(0), Step::Complete(0)] {
                 self.cluster_step(&step);
             }
