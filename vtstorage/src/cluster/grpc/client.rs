@@ -9,7 +9,7 @@ use common::cluster::{ClusterId, Command, NewMember, NodeId, PeerNode as _};
 use common::contract::WriteError;
 use common::rpc::proto::raft_client::RaftClient;
 use common::rpc::proto::{ForwardRequest, IntroduceRequest};
-use common::rpc::{Credentials, MAX_MESSAGE, RemoteNode, Speaking, WhileIdle};
+use common::rpc::{Credentials, MAX_MESSAGE, MAX_STATE, RemoteNode, Speaking, WhileIdle};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -117,7 +117,8 @@ impl Peer for RemotePeer {
             ConsensusCall::Vote => client.vote(message).await,
             ConsensusCall::Snapshot => client.install_snapshot(message).await,
             ConsensusCall::TakeOver => client.take_over(message).await,
-            ConsensusCall::Recall => client.recall(message).await,
+            // The answer has the whole state, with all days in a bucket.
+            ConsensusCall::Recall => client.max_decoding_message_size(MAX_STATE).recall(message).await,
         };
         Ok(answer.map_err(failed)?.into_inner().body.into())
     }

@@ -4,9 +4,9 @@ use super::messages::{BadMessage, cluster_bytes, id_of, introduction, lease_requ
 use crate::cluster::peer::{ConsensusCall, ConsensusMessage, Forwarded, Peer, PeerError};
 use async_trait::async_trait;
 use common::cluster::{ClusterId, NodeId};
-use common::rpc::MAX_MESSAGE;
 use common::rpc::proto;
 use common::rpc::proto::raft_server::{Raft, RaftServer};
+use common::rpc::{MAX_MESSAGE, MAX_STATE};
 use std::sync::Arc;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -17,7 +17,7 @@ type Answer<T> = Result<Response<T>, Status>;
 pub fn routes(peer: Arc<dyn Peer>) -> Routes {
     let server = RaftServer::new(Service { peer })
         .max_decoding_message_size(MAX_MESSAGE)
-        .max_encoding_message_size(MAX_MESSAGE);
+        .max_encoding_message_size(MAX_STATE);
     Routes::new(server)
 }
 

@@ -12,7 +12,7 @@ pub(super) const STATE: &[u8] = b"state";
 /// Days have this key prefix, followed by their number, big-endian.
 pub(super) const DAY: u8 = b'd';
 
-fn day_key(day: u32) -> Vec<u8> {
+pub(super) fn day_key(day: u32) -> Vec<u8> {
     let mut key = vec![DAY];
     key.extend(day.to_be_bytes());
     key

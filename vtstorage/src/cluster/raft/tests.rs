@@ -82,6 +82,7 @@ fn records_of_the_consensus_are_those_of_releases() {
     }
     check("applied", Applied::default());
     golden::same("consensus.txt", "key of an entry", &super::log::entry_key(6));
+    golden::same("consensus.txt", "key of a day", &super::state_records::day_key(6));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod copies;
 mod ended;
 mod forced_recovery;
+mod large_state;
 mod majority;
 mod marks;
 mod moved;

@@ -134,16 +134,7 @@ impl Seat {
     fn serve(&mut self, peer: Arc<dyn Peer>) {
         let first = self.listener.take();
         let listener = first.unwrap_or_else(|| std::net::TcpListener::bind(&self.addr).unwrap());
-        listener.set_nonblocking(true).unwrap();
-        let listener = TcpListener::from_std(listener).unwrap();
-        let app = App::bare(guarded(grpc::routes(peer).into_axum_router(), Credentials::default()));
-        let limits = ConnectionLimits {
-            idle_timeout: PATIENCE,
-            drain_timeout: PATIENCE,
-            connections: 1_000,
-            ..ConnectionLimits::DEFAULT
-        };
-        self.server = Some(tokio::spawn(serve("test", listener, app, Lifecycle::new(), limits)));
+        self.server = Some(serve_on(listener, peer));
     }
 
     /// Takes the place of a node elsewhere: its disk, not its address.
@@ -336,4 +327,18 @@ impl Cluster {
     pub(super) async fn until_in_sync(&self) {
         until("all in sync", async || self.running().all(ClusterNode::in_sync)).await;
     }
+}
+
+/// Has `peer` answer over gRPC.
+pub(super) fn serve_on(listener: std::net::TcpListener, peer: Arc<dyn Peer>) -> JoinHandle<()> {
+    listener.set_nonblocking(true).unwrap();
+    let listener = TcpListener::from_std(listener).unwrap();
+    let app = App::bare(guarded(grpc::routes(peer).into_axum_router(), Credentials::default()));
+    let limits = ConnectionLimits {
+        idle_timeout: PATIENCE,
+        drain_timeout: PATIENCE,
+        connections: 1_000,
+        ..ConnectionLimits::DEFAULT
+    };
+    tokio::spawn(serve("test", listener, app, Lifecycle::new(), limits))
 }
