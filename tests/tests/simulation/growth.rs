@@ -1,5 +1,6 @@
 //! What grows with the number of storage nodes. Clusters of several sizes run without faults, with the numbers of slots and the limits of
-//! production, on a simulated clock: each rests, is asked, and gets one more node.
+//! production, on a simulated clock: each starts, rests, is asked, and gets one more node. Computing takes no time on that clock, and a
+//! call or a sync takes 2 ms: times say how many steps there are, however slow the machine is.
 //!
 //! `VT_SIM_NODES=3,12,100,300` chooses the sizes, and `--nocapture` shows what they come to.
 
@@ -20,6 +21,7 @@ use std::time::Duration;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep};
 use vtselect::query::cluster::ClusterSource;
+use vtstorage::cluster::ClusterNode;
 
 const SEED: u64 = 1;
 const LOOK: Duration = Duration::from_millis(100);
@@ -31,28 +33,66 @@ const PATIENCE: Duration = Duration::from_secs(1_800);
 /// What a cluster of one size came to.
 #[derive(Debug)]
 struct Figures {
-    nodes: usize,
+    nodes: u64,
+    /// From empty disks until all are in sync
+    start: Step,
     /// The state in JSON, as nodes send and store it
-    state_bytes: usize,
-    /// Of the node with the most slots, against the mean
-    largest_share: f64,
-    /// In a second in which nothing happens
+    state_bytes: u64,
+    /// Copies of slots on the nodes with the fewest and with the most
+    slots: (u64, u64),
+    rest: Rest,
+    /// Nodes that are asked for a trace by id, a search and a count
+    asked: [u64; 3],
+    joining: Joining,
+}
+
+/// What it takes to get somewhere.
+#[derive(Debug)]
+struct Step {
+    time: Duration,
+    /// Of the log, each of which goes to all nodes
+    entries: u64,
+    /// Those of them that change the state, so that each node writes it
+    changes: u64,
+}
+
+/// A second in which nothing happens.
+#[derive(Debug)]
+struct Rest {
     calls_to_leader: u64,
     calls_in_all: u64,
-    /// Nodes that are asked for a trace by id, a search and a count
-    asked: [usize; 3],
-    joining: Joining,
+    /// The leader tells each node of each node
+    reports: u64,
 }
 
 /// What one more node comes to.
 #[derive(Debug)]
 struct Joining {
-    /// Until it owns slots, and until all spans lie where they belong
+    /// Until it owns slots
     placed: Duration,
-    moved: Duration,
-    commands: u64,
-    /// Copies of slots that have got another owner, against what the node owns then
-    moved_per_owned: f64,
+    /// Until all spans lie where they belong
+    moved: Step,
+    /// Copies of slots that have got another owner, and those that the node owns then
+    slots_moved: u64,
+    slots_owned: u64,
+}
+
+/// How far the cluster has come.
+#[derive(Clone, Copy)]
+struct Moment {
+    at: Instant,
+    entries: u64,
+    version: u64,
+}
+
+impl Moment {
+    fn since(self, before: Self) -> Step {
+        Step {
+            time: self.at - before.at,
+            entries: self.entries - before.entries,
+            changes: self.version - before.version,
+        }
+    }
 }
 
 struct Cluster {
@@ -72,9 +112,25 @@ impl Cluster {
 
     /// The leader's address and state.
     fn leader(&self) -> Option<(String, Arc<ClusterState>)> {
+        let (host, node) = self.leading_node()?;
+        Some((addr(&host), node.state()?))
+    }
+
+    fn leading_node(&self) -> Option<(String, Arc<ClusterNode>)> {
         let running = self.running.lock();
-        let (host, node) = running.iter().find(|(_, node)| node.consensus().is_leader)?;
-        Some((addr(host), node.state()?))
+        let leader = running.values().find_map(|node| node.consensus().leader)?;
+        let (host, node) = running.iter().find(|(_, node)| node.id() == leader)?;
+        Some((host.clone(), node.clone()))
+    }
+
+    fn now(&self) -> Moment {
+        let leader = self.leading_node().map(|(_, node)| node);
+        let applied = leader.as_ref().and_then(|node| node.consensus().applied);
+        Moment {
+            at: Instant::now(),
+            entries: applied.map_or(0, |last| last + 1),
+            version: leader.and_then(|node| node.state()).map_or(0, |state| state.version),
+        }
     }
 
     async fn until(&self, what: &str, is_met: impl Fn(&ClusterState) -> bool) -> Arc<ClusterState> {
@@ -93,6 +149,7 @@ impl Cluster {
             slots_by_owner(state).len() == self.seats.len()
                 && state.placement.slots.iter().all(|history| history.len() == 1)
                 && state.transfers.running.is_empty()
+                && state.members.values().all(|member| member.given.is_some())
                 && self.running.lock().values().all(|node| node.in_sync())
         };
         self.until("settled", is_settled).await
@@ -121,7 +178,19 @@ impl Cluster {
         self.wire.take_calls()
     }
 
-    async fn nodes_asked(&self, trace: TraceId) -> [usize; 3] {
+    async fn rest(&self) -> Rest {
+        self.wire.take_reports();
+        let calls = self.calls_during(sleep(RESTING)).await;
+        let (leader, _) = self.leader().expect("a leader");
+        let to_leader = calls.iter().filter(|((to, _), _)| *to == leader);
+        Rest {
+            calls_to_leader: to_leader.map(|(_, count)| count).sum::<u64>() / RESTING.as_secs(),
+            calls_in_all: calls.values().sum::<u64>() / RESTING.as_secs(),
+            reports: self.wire.take_reports() / RESTING.as_secs(),
+        }
+    }
+
+    async fn nodes_asked(&self, trace: TraceId) -> [u64; 3] {
         let view = View::start(self.wire.clone(), self.addrs());
         view.first().await;
         let source = ClusterSource::new(view);
@@ -137,7 +206,7 @@ impl Cluster {
             let calls = self
                 .calls_during(async { collect(&source, plan, context).await.expect("an answer") })
                 .await;
-            calls.keys().filter(|(_, name)| *name == "query").count()
+            calls.keys().filter(|(_, name)| *name == "query").count() as u64
         };
         let count = Function {
             kind: FunctionKind::Count,
@@ -157,11 +226,11 @@ impl Cluster {
     }
 
     async fn grow(&mut self, before: &ClusterState) -> Joining {
-        let begun = Instant::now();
+        let begun = self.now();
         self.add_node();
         self.until("placed", |state| slots_by_owner(state).len() == self.seats.len())
             .await;
-        let placed = begun.elapsed();
+        let placed = begun.at.elapsed();
         let after = self.until_settled().await;
         let (old, new) = (before.placement.all_owners(), after.placement.all_owners());
         let gained = |(old, new): (&Vec<NodeId>, &Vec<NodeId>)| new.iter().filter(|id| !old.contains(id)).count();
@@ -172,14 +241,14 @@ impl Cluster {
             .expect("the new node");
         Joining {
             placed,
-            moved: begun.elapsed(),
-            commands: after.version - before.version,
-            moved_per_owned: moved as f64 / owned as f64,
+            moved: self.now().since(begun),
+            slots_moved: moved as u64,
+            slots_owned: owned,
         }
     }
 }
 
-fn slots_by_owner(state: &ClusterState) -> BTreeMap<NodeId, usize> {
+fn slots_by_owner(state: &ClusterState) -> BTreeMap<NodeId, u64> {
     let mut slots = BTreeMap::new();
     for owner in state.placement.all_owners().into_iter().flatten() {
         *slots.entry(owner).or_default() += 1;
@@ -187,35 +256,34 @@ fn slots_by_owner(state: &ClusterState) -> BTreeMap<NodeId, usize> {
     slots
 }
 
-async fn measure(nodes: usize) -> Figures {
+async fn measure(nodes: u64) -> Figures {
     let mut cluster = Cluster {
         wire: Wire::without_network(),
         running: Running::default(),
         seats: Vec::new(),
         hosts: (0..=nodes).map(|n| format!("storage-{n}")).collect(),
     };
+    let begun = cluster.now();
     (0..nodes).for_each(|_| cluster.add_node());
     cluster.until_settled().await;
+    let start = cluster.now().since(begun);
     let trace = cluster.write().await;
-    let calls = cluster.calls_during(sleep(RESTING)).await;
-    let (leader, state) = cluster.leader().expect("a leader");
-    let to_leader = calls
-        .iter()
-        .filter(|((to, _), _)| *to == leader)
-        .map(|(_, count)| count);
-    let slots: Vec<usize> = slots_by_owner(&state).into_values().collect();
+    let rest = cluster.rest().await;
+    let (_, state) = cluster.leader().expect("a leader");
+    let mut slots: Vec<u64> = slots_by_owner(&state).into_values().collect();
+    slots.sort_unstable();
     Figures {
         nodes,
-        state_bytes: serde_json::to_vec(&*state).expect("JSON").len(),
-        largest_share: (slots.iter().max().expect("owners") * nodes) as f64 / slots.iter().sum::<usize>() as f64,
-        calls_to_leader: to_leader.sum::<u64>() / RESTING.as_secs(),
-        calls_in_all: calls.values().sum::<u64>() / RESTING.as_secs(),
+        start,
+        state_bytes: serde_json::to_vec(&*state).expect("JSON").len() as u64,
+        slots: (slots[0], slots[slots.len() - 1]),
+        rest,
         asked: cluster.nodes_asked(trace).await,
         joining: cluster.grow(&state).await,
     }
 }
 
-fn figures_of(nodes: usize) -> Figures {
+fn figures_of(nodes: u64) -> Figures {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
     let figures = LocalSet::new().block_on(&runtime, measure(nodes));
@@ -223,39 +291,61 @@ fn figures_of(nodes: usize) -> Figures {
     figures
 }
 
-#[test]
-fn nothing_grows_faster_than_the_cluster() {
-    let sizes = std::env::var("VT_SIM_NODES").unwrap_or_else(|_| "3,12".to_owned());
-    let sizes = sizes
-        .split(',')
-        .map(|size| size.parse().expect("VT_SIM_NODES has numbers"));
-    let all: Vec<Figures> = sizes.map(figures_of).collect();
-    for figures in &all {
-        let Figures {
-            nodes, asked, joining, ..
-        } = figures;
-        assert!(asked[0] == 1 && asked[1] <= *nodes && asked[2] <= *nodes, "{figures:?}");
-        assert!(figures.largest_share < 1.2, "{figures:?}");
-        assert!(joining.moved_per_owned < 1.2, "{figures:?}");
-        assert!(joining.placed < Duration::from_secs(10), "{figures:?}");
+/// What holds for any size.
+fn check(figures: &Figures) {
+    let Figures {
+        nodes, asked, joining, ..
+    } = figures;
+    assert!(asked[0] == 1 && asked[1] <= *nodes && asked[2] <= *nodes, "{figures:?}");
+    // Shares are even within a twentieth, and rounding.
+    let (fewest, most) = figures.slots;
+    assert!(most - fewest <= most / 10 + 2, "{figures:?}");
+    assert!(joining.slots_moved <= joining.slots_owned * 6 / 5, "{figures:?}");
+}
+
+/// What holds between two sizes.
+fn compare(small: &Figures, large: &Figures) {
+    let constant = |of: &Figures| [of.start.time, of.joining.placed, of.joining.moved.time];
+    for (before, time) in constant(small).into_iter().zip(constant(large)) {
+        assert!(time <= 2 * before + Duration::from_secs(1), "{small:?}\n{large:?}");
     }
-    for (small, large) in all.iter().zip(&all[1..]) {
-        // Twice as fast as the other nodes grow in number: what grows with its square is far beyond that.
-        let most = 2 * (large.nodes as u64 - 1).div_ceil(small.nodes as u64 - 1);
-        let amounts = |of: &Figures| {
-            let Joining { moved, commands, .. } = of.joining;
-            [
-                of.state_bytes as u64,
-                of.calls_to_leader,
-                of.calls_in_all,
-                commands,
-                moved.as_secs(),
-            ]
-        };
-        let mut pairs = amounts(small).into_iter().zip(amounts(large));
-        assert!(
-            pairs.all(|(small, large)| large <= most * small),
-            "{small:?}\n{large:?}"
-        );
+    let linear = |of: &Figures| {
+        [
+            of.start.entries,
+            of.state_bytes,
+            of.rest.calls_to_leader,
+            of.rest.calls_in_all,
+            of.rest.reports / of.nodes,
+        ]
+    };
+    // Twice as fast as the other nodes grow in number: what grows with its square is beyond that.
+    let most = 2 * (large.nodes - 1).div_ceil(small.nodes - 1);
+    for (before, amount) in linear(small).into_iter().zip(linear(large)) {
+        assert!(amount <= most * before, "{small:?}\n{large:?}");
+    }
+    // However many nodes ask for the newest state after a change, they share a few entries.
+    for step in [&large.start, &large.joining.moved] {
+        assert!(step.entries <= 3 * step.changes, "{large:?}");
+    }
+}
+
+fn check_sizes(sizes: impl IntoIterator<Item = u64>) {
+    let all: Vec<Figures> = sizes.into_iter().map(figures_of).collect();
+    all.iter().for_each(check);
+    all.windows(2).for_each(|pair| compare(&pair[0], &pair[1]));
+}
+
+#[test]
+fn calls_and_state_grow_no_faster_than_the_cluster() {
+    let sizes = std::env::var("VT_SIM_NODES").unwrap_or_else(|_| "3,12".to_owned());
+    let size = |size: &str| size.parse().ok().filter(|nodes| *nodes >= 3);
+    let sizes = sizes.split(',').map(size);
+    check_sizes(sizes.map(|nodes| nodes.expect("VT_SIM_NODES has numbers from 3 on")));
+}
+
+mod long {
+    #[test]
+    fn the_same_holds_for_a_hundred_nodes() {
+        super::check_sizes([12, 100]);
     }
 }

@@ -54,6 +54,8 @@ struct Table {
     /// Who answers at each address, where there is no network
     callees: Option<BTreeMap<String, Arc<Callee>>>,
     calls: Calls,
+    /// What answers to requests for a lease have said of nodes
+    reports: u64,
 }
 
 /// How many calls between nodes there were, by the address that they went to and their name.
@@ -75,6 +77,11 @@ impl Wire {
     /// Those since this was asked last.
     pub fn take_calls(&self) -> Calls {
         std::mem::take(&mut self.0.lock().calls)
+    }
+
+    /// Of how many nodes the answers to requests for a lease have told, since this was asked last.
+    pub fn take_reports(&self) -> u64 {
+        std::mem::take(&mut self.0.lock().reports)
     }
 
     fn count(&self, addr: &str, name: &'static str) {
@@ -181,7 +188,11 @@ macro_rules! peer_calls {
                 let called = self.wire.call(&self.addr, move |callee| async move {
                     callee.cluster.peer().$name($($arg),*).await
                 });
-                called.await.unwrap_or_else(|error| Err(PeerError::Unreachable(error.to_string())))
+                let answer = called.await.unwrap_or_else(|error| Err(PeerError::Unreachable(error.to_string())))?;
+                if let Some(reply) = (&answer as &dyn Any).downcast_ref::<LeaseReply>() {
+                    self.wire.0.lock().reports += reply.live.len() as u64;
+                }
+                Ok(answer)
             })*
         }
     };
