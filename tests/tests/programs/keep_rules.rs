@@ -298,8 +298,7 @@ fn a_single_node_keeps_what_a_trial_has_said() {
     );
 }
 
-#[test]
-fn a_cluster_keeps_what_a_trial_has_said() {
+fn in_a_cluster(work: impl FnOnce(&Desk<'_>)) {
     let (mut layout, folder) = (Layout::default(), tempfile::tempdir().unwrap());
     layout.storage = 2;
     layout.storage_flags.push(RETENTION.to_owned());
@@ -315,10 +314,25 @@ fn a_cluster_keeps_what_a_trial_has_said() {
     let cluster = layout.start();
     cluster.wait_in_sync();
     let day = fill(&cluster.insert[0], &cluster.storage.iter().collect::<Vec<_>>());
-    let desk = Desk::new(&cluster.select[0], &folder, day);
-    let foretold = try_rules(&desk);
-    set_and_undo(&desk);
-    thin_for_good(&desk, foretold);
+    work(&Desk::new(&cluster.select[0], &folder, day));
+}
+
+#[test]
+fn a_cluster_counts_each_span_of_a_trial_once() {
+    in_a_cluster(|desk| assert!(try_rules(desk) > 0.0));
+}
+
+mod long {
+    use super::{in_a_cluster, set_and_undo, thin_for_good, try_rules};
+
+    #[test]
+    fn a_cluster_keeps_what_a_trial_has_said() {
+        in_a_cluster(|desk| {
+            let foretold = try_rules(desk);
+            set_and_undo(desk);
+            thin_for_good(desk, foretold);
+        });
+    }
 }
 
 #[test]
