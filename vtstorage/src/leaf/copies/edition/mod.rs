@@ -78,8 +78,10 @@ impl Leaf<'_> {
             let extent = Extent::of(order.extent.slots, portion.iter().copied().collect::<SlotSet>());
             self.write_portion(order, extent, &doors, &mut written).await?;
         }
+        let begun = Instant::now();
         self.0.flush().await?;
         self.0.sync().await?;
+        self.rest_after(begun).await?;
         self.read_back(order, doors, &written.digests).await?;
         for (slot, digest) in written.digests {
             let tally = written.tallies.entry(slot.0).or_default();

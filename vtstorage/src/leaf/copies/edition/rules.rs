@@ -13,7 +13,7 @@ use futures::StreamExt as _;
 use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// For one rule over some slots. One that needs more fails, and the day stays whole.
 const MEMORY: usize = 2 << 30;
@@ -41,9 +41,11 @@ impl Leaf<'_> {
                     tenant,
                     ..search.clone()
                 };
+                let begun = Instant::now();
                 let searched = self.add_found(plan, view, extent, &mut found).await;
                 let failed = |why| format!("rule {:?} cannot be judged for tenant {tenant}: {why}", rule.name);
                 searched.map_err(|why| WriteError::Unavailable(failed(why)))?;
+                self.rest_after(begun).await?;
             }
         }
         Ok(found)
