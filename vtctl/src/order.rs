@@ -220,7 +220,11 @@ mod tests {
             ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),
             ("repair accept-loss", "/cluster/repair", r#"{"accept_loss":true}"#),
             ("repair majority", "/cluster/repair", r#"{"majority":true}"#),
-            ("repair bucket 2026-03-14", "/cluster/bucket", r#"{"repair":"2026-03-14"}"#),
+            (
+                "repair bucket 2026-03-14",
+                "/cluster/bucket",
+                r#"{"repair":"2026-03-14"}"#,
+            ),
             (
                 "settings replication_factor=3",
                 "/cluster/settings",

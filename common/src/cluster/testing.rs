@@ -139,7 +139,8 @@ impl World {
             return;
         };
         let in_extent = |span: &&Span| {
-            transfer.of.slots.contains(span.0) && (transfer.of.epochs.0..=transfer.of.epochs.1).contains(&span.1.placed())
+            transfer.of.slots.contains(span.0)
+                && (transfer.of.epochs.0..=transfer.of.epochs.1).contains(&span.1.placed())
         };
         let held = self.held.get(&transfer.of.from).into_iter().flatten();
         let copied: BTreeSet<Span> = held.filter(in_extent).copied().collect();

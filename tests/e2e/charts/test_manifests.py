@@ -372,7 +372,9 @@ def test_the_bucket_and_its_secret_reach_only_those_who_store_spans(chart, compo
 @pytest.mark.parametrize("chart, component", [("vt-single", "server"), ("vt-cluster", "vtstorage")])
 def test_without_a_secret_the_bucket_is_reached_as_the_service_account(chart, component):
     role = "arn:aws:iam::111122223333:role/vt"
-    values = f"bucket.url=s3://ours/vt,usage.bucketGigabytePrice=0.02,serviceAccount.annotations.eks\\.amazonaws\\.com/role-arn={role}"
+    values = (
+        f"bucket.url=s3://ours/vt,usage.bucketGigabytePrice=0.02,serviceAccount.annotations.eks\\.amazonaws\\.com/role-arn={role}"
+    )
     objects = template(chart, None, f"--set={values}", f"--set-string={component}.podLabels.azure\\.workload\\.identity/use=true")
     [pod] = [o["spec"]["template"] for o in objects if "--bucket." in str(o)]
     accounts = {o["metadata"]["name"]: o["metadata"] for o in objects if o["kind"] == "ServiceAccount"}

@@ -67,8 +67,7 @@ impl<'a> Stock<'a> {
     /// Of a limit of the disk that leaves room from this day on.
     pub(super) fn of_limit(&self, day: u32) -> String {
         if self.has_bucket {
-            return "No day is deleted for it while days move to a bucket. A lower --bucket.after makes room."
-                .into();
+            return "No day is deleted for it while days move to a bucket. A lower --bucket.after makes room.".into();
         }
         let losing = self.named(|own| own.policy.retention_days.is_some() && own.first_day < day);
         let listed = losing.map(|losing| {
