@@ -75,16 +75,16 @@ quick_checks() {
   step 'licences of dependencies' cargo deny --locked --log-level error check licenses bans sources
 }
 
-# clippy [PREFIX…]
-clippy() { step 'lints of Rust' "$@" cargo clippy --workspace --all-targets --locked -- -D warnings; }
+# linted COMMAND…: where it compiles one of our crates, it lints it, too.
+linted() { RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/lint-and-compile.sh "$@"; }
 
 # list_tests TARGET…: builds tests, and lists them for `run_tests`, which then does not wait for a cargo that runs beside it. Always of the
 # whole workspace: a part of it would have other features of other crates, and everything would be compiled twice.
 list_tests() {
-  cargo nextest list --workspace --locked "$@" --list-type=binaries-only --message-format=json >"$scratch/tests.json"
+  linted cargo nextest list --workspace --locked "$@" --list-type=binaries-only --message-format=json >"$scratch/tests.json"
 }
 
-# run_tests PROFILE. More threads than cores, as many tests wait for timers. A cluster takes two of them.
+# run_tests PROFILE. More threads than cores, as many tests wait for timers.
 run_tests() {
   TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --profile="$1" --test-threads=$((2 * $(nproc) + 2))
 }
@@ -93,7 +93,8 @@ check() {
   local path targets=(--lib --bin=vtctl --test=tidy)
   for path in {common,vt*}/tests/{*.rs,*/main.rs}; do targets+=("--test=$(basename "${path%/main.rs}" .rs)"); done
   quick_checks
-  clippy
+  # Also of what is not built here.
+  step 'lints of Rust' cargo clippy --workspace --all-targets --locked -- -D warnings
   step "build of the crates' tests" list_tests "${targets[@]}"
   step "tests of the crates" run_tests default
 }
@@ -106,13 +107,7 @@ scripts() {
   return "$failed"
 }
 
-# With the CPU that tests leave. Nothing here has a timer.
-spare_time() {
-  clippy nice -n 19 && step 'examples in comments' nice -n 19 cargo test --workspace --doc --locked
-}
-
-# Not the examples, which clippy checks.
-build() { cargo build --workspace --bins --tests --locked && list_tests --tests; }
+build() { linted cargo build --workspace --bins --tests --examples --bench='*' --locked && list_tests --tests; }
 
 run_long_tests() {
   VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} run_tests long
@@ -122,14 +117,13 @@ run_long_tests() {
 everything() {
   local failed=0
   beside quick_checks
-  step 'build of programs and tests' build
+  step 'lints of Rust, and build of programs and tests' build
   join quick_checks
   export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
   beside scripts
-  beside spare_time
+  step 'examples in comments' linted cargo test --workspace --doc --locked || failed=1
   step 'tests in Rust' "$@" || failed=1
   join scripts || failed=1
-  join spare_time || failed=1
   # Alone, as they take all cores.
   VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'tests in a browser' node tests/ui/support/run.js || failed=1
   return "$failed"

@@ -8,7 +8,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 built=$VT_BIN_DIR
 . scripts/nodes.sh
 need_curl
-PACKAGE_GZIP=1 scripts/package.sh "$built" "$dir/packages" >/dev/null
+# Without optimisation, names of functions are much of a program, and would only take long to compress.
+mkdir "$dir/programs"
+for name in vtsingle vtstorage vtinsert vtselect vtctl; do strip -o "$dir/programs/$name" "$built/$name"; done
+PACKAGE_GZIP=1 scripts/package.sh "$dir/programs" "$dir/packages" >/dev/null
 
 expect() { "$@" || fail "not so: $*"; }
 
@@ -112,7 +115,7 @@ if [ "$root" = "$dir/debian" ]; then
   rm "$dir/before/DEBIAN/preinst"
   sed -i 's/^Version: .*/Version: 0.1.9/' "$dir/before/DEBIAN/control"
   sed -i 's|^\(storageDataPath = "/var/lib/vt\)/[a-z]*|\1|' "$dir"/before/etc/vt/*.toml
-  dpkg-deb -Zgzip -z1 --build "$dir/before" "$dir/before.deb" >/dev/null
+  dpkg-deb -Znone --build "$dir/before" "$dir/before.deb" >/dev/null
   for name in vtsingle vtstorage; do
     new_root "$name"
     package --install "$dir/before.deb"

@@ -273,6 +273,15 @@ impl Load {
         }
     }
 
+    /// Waits until so many further requests are acknowledged; of a light load, half of them.
+    ///
+    /// # Panics
+    /// When they are not within [`PATIENCE`].
+    pub fn wait_for_more(&self, requests: usize) {
+        let more = if self.is_light { requests.div_ceil(2) } else { requests };
+        self.wait_for_acknowledged(self.acknowledged() + more);
+    }
+
     /// Sends again what was not acknowledged, as clients do whose answer was lost, and some of what was.
     pub fn send_again(&self, server: &Client, random: &mut Random) {
         let again: Vec<(u8, u16)> = self

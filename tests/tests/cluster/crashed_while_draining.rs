@@ -24,7 +24,7 @@ fn writes_go_on_and_the_drain_comes_to_its_end() {
 
         let crashed = voter_beside(cluster, &leaves);
         cluster.storage[crashed].kill();
-        load.wait_for_acknowledged(load.acknowledged() + 100);
+        load.wait_for_more(100);
         cluster.storage[crashed].start_again();
         cluster.wait_in_sync();
         cluster.order("/cluster/transfers/resume", &Value::Null);

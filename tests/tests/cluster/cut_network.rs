@@ -37,7 +37,7 @@ fn the_larger_side_goes_on_and_the_smaller_one_catches_up() {
         let load = under_load::load(6);
         under_load::run(&mut cluster, &load, |_| {
             network.cut(CUT);
-            load.wait_for_acknowledged(load.acknowledged() + 200);
+            load.wait_for_more(200);
         });
         load.check(&cluster.select[0]);
         network.mend(CUT);

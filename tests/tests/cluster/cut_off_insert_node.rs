@@ -20,7 +20,7 @@ fn it_writes_by_way_of_the_others() {
         under_load::run(&mut cluster, &load, |cluster| {
             let time_of = |requests: usize| {
                 let begun = Instant::now();
-                load.wait_for_acknowledged(load.acknowledged() + requests);
+                load.wait_for_more(requests);
                 begun.elapsed()
             };
             let before = time_of(300);
@@ -29,7 +29,7 @@ fn it_writes_by_way_of_the_others() {
             time_of(30);
             cluster.wait_in_sync();
             let (marks, after) = (cluster.insert[0].metric("vt_insert_marks_total"), time_of(300));
-            println!("300 requests in {before:?}, then in {after:?}, {marks:?} marks");
+            println!("requests in {before:?}, then as many in {after:?}, {marks:?} marks");
             assert!(
                 after < before * 2 + Duration::from_secs(2),
                 "{before:?}, then {after:?}"

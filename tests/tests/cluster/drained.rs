@@ -13,7 +13,7 @@ fn the_others_take_all_and_the_node_leaves() {
     let mut cluster = layout.start();
     // Few spans would be uneven by chance.
     let load = under_load::heavy_load(40);
-    under_load::store(&cluster, &load, 200);
+    under_load::store(&cluster, &load, 400);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
         let addr = cluster.storage[3].http_addr().to_string();

@@ -19,7 +19,7 @@ pub fn slots_of_first(cluster: &Cluster) -> u64 {
 /// How long so many further requests take.
 fn time_of(load: &Load, requests: usize) -> Duration {
     let begun = Instant::now();
-    load.wait_for_acknowledged(load.acknowledged() + requests);
+    load.wait_for_more(requests);
     begun.elapsed()
 }
 
@@ -43,10 +43,10 @@ fn exports_go_on(replication_factor: u8, tag: u16) {
         let before = time_of(&load, 200);
         disk.fill();
         let first = time_of(&load, 10);
-        println!("200 requests in {before:?}; once the disk is full, 10 in {first:?}");
+        println!("many requests in {before:?}; once the disk is full, a twentieth of them in {first:?}");
         cluster.wait("the others have its slots", || slots_of_first(cluster) == 0);
         let after = time_of(&load, 200);
-        println!("then 200 in {after:?}");
+        println!("then as many as at first in {after:?}");
         assert!(
             after < before * 3 + Duration::from_secs(3),
             "{before:?}, then {after:?}"

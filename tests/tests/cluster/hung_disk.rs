@@ -69,7 +69,7 @@ fn everybody_says_so_and_the_node_ends_when_it_is_told_to() {
             let reasons = told(cluster, 1, "/cluster/status")["reasons"].to_string();
             reasons.contains(&format!("the disk of {addr} does not answer"))
         });
-        load.wait_for_acknowledged(load.acknowledged() + 200);
+        load.wait_for_more(200);
 
         cluster.storage[0].terminate();
         cluster.wait("the process ends", || cluster.storage[0].has_exited());

@@ -36,7 +36,7 @@ fn a_fourth_node_takes_its_share() {
         load.expect_moves();
         cluster.join(&layout);
         cluster.wait_in_sync();
-        load.wait_for_acknowledged(load.acknowledged() + 100);
+        load.wait_for_more(100);
         cluster.wait_until_moved();
     });
     for load in [&before, &load] {

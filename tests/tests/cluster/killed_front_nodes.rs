@@ -12,11 +12,11 @@ fn clients_go_on_with_the_others() {
         for node in 0..2 {
             cluster.insert[node].kill();
             cluster.select[node].kill();
-            load.wait_for_acknowledged(load.acknowledged() + 100);
+            load.wait_for_more(100);
             cluster.insert[node].start_again();
             cluster.select[node].start_again();
             // An exporter in its pause before the retry finds the node that is back.
-            load.wait_for_acknowledged(load.acknowledged() + 100);
+            load.wait_for_more(100);
         }
     });
     for select in &cluster.select {

@@ -36,7 +36,7 @@ fn survives(tag: u16, victim: impl Fn(&Cluster) -> usize) {
         wait_for_transfer(cluster);
         let victim = victim(cluster);
         cluster.storage[victim].kill();
-        load.wait_for_acknowledged(load.acknowledged() + 50);
+        load.wait_for_more(50);
         cluster.storage[victim].start_again();
         cluster.wait_in_sync();
         cluster.wait_until_moved();

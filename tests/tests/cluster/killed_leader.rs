@@ -14,7 +14,7 @@ fn another_node_leads_and_spans_flow_on() {
         cluster.wait("another node leads", || {
             cluster.leader().is_some_and(|leader| leader != first)
         });
-        load.wait_for_acknowledged(load.acknowledged() + 100);
+        load.wait_for_more(100);
         cluster.storage[first].start_again();
         cluster.wait_in_sync();
     });

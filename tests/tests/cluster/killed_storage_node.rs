@@ -13,7 +13,7 @@ fn nothing_is_lost_and_reads_stay_complete() {
         let node = usize::from(node);
         under_load::run(&mut cluster, &away, |cluster| {
             cluster.storage[node].kill();
-            away.wait_for_acknowledged(away.acknowledged() + 200);
+            away.wait_for_more(200);
         });
         under_load::run(&mut cluster, &back, |cluster| {
             cluster.storage[node].start_again();

@@ -17,7 +17,7 @@ fn disks_are_replaced_as_soon_as_the_cluster_is_in_sync_and_no_span_is_lost() {
             let before = cluster.spans()[node];
             cluster.storage[node].kill();
             cluster.storage[node].lose_disk();
-            load.wait_for_acknowledged(load.acknowledged() + 50);
+            load.wait_for_more(50);
             cluster.storage[node].start_again();
             let (status, why) = cluster.storage[node].get("/-/ready");
             let is_refilled = || cluster.spans()[node] >= before;

@@ -21,7 +21,7 @@ fn no_export_fails_and_reads_stay_complete() {
             let log = cluster.storage[node].log();
             assert!(!led || log.contains("another node leads"), "{log}");
             cluster.wait_for_leader();
-            load.wait_for_acknowledged(load.acknowledged() + 50);
+            load.wait_for_more(50);
             cluster.storage[node].start_again();
             cluster.wait_in_sync();
         }

@@ -42,15 +42,15 @@ fn neither_a_follower_nor_the_leader_lacks_anything_afterwards() {
             signal(cluster, node, "-STOP");
             copy(cluster.storage[node].data_dir(), snapshot.path());
             signal(cluster, node, "-CONT");
-            load.wait_for_acknowledged(load.acknowledged() + 100);
+            load.wait_for_more(100);
             wait_for_copies(cluster);
-            load.wait_for_acknowledged(load.acknowledged() + 100);
+            load.wait_for_more(100);
 
             cluster.storage[node].kill();
             cluster.storage[node].lose_disk();
             copy(snapshot.path(), cluster.storage[node].data_dir());
             cluster.storage[node].start_again();
-            load.wait_for_acknowledged(load.acknowledged() + 50);
+            load.wait_for_more(50);
             wait_for_copies(cluster);
             let log = cluster.storage[node].log();
             assert!(log.contains("put back to an earlier state"), "its log says so:\n{log}");

@@ -48,8 +48,8 @@ pub fn run(cluster: &mut Cluster, load: &Load, act: impl FnOnce(&mut Cluster)) {
             }
         });
         let _stop = load.stop_on_drop();
-        load.wait_for_acknowledged(load.acknowledged() + 20);
+        load.wait_for_more(20);
         act(cluster);
-        load.wait_for_acknowledged(load.acknowledged() + 50);
+        load.wait_for_more(50);
     });
 }

@@ -39,7 +39,7 @@ fn nodes_of_two_releases_serve_together() {
         for node in cluster.insert.iter_mut().chain(&mut cluster.select) {
             assert!(node.stop().success());
             node.start_upgraded();
-            load.wait_for_acknowledged(load.acknowledged() + 20);
+            load.wait_for_more(20);
         }
         check(&cluster.select[0]);
     });

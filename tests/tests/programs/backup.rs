@@ -70,7 +70,7 @@ fn a_single_nodes_backup_has_all_that_was_acknowledged_before_it() {
         let least = load.stored_spans();
         let (operator, [create, list, delete]) = (Operator::at(node.http_addr()), manual("Backup and restore"));
         operator.run(&create);
-        load.wait_for_acknowledged(load.acknowledged() + 100);
+        load.wait_for_more(100);
         let backup = tempfile::tempdir().expect("a directory");
         copy(&node.data_dir().join("snapshots/monday"), backup.path());
         assert!(operator.run(&list).contains("monday"));
