@@ -26,8 +26,10 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use prost::Message;
 use rocksdb::{IteratorMode, ReadOptions};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{File, TryLockError};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// Asks for all spans of the first tenant, whole and in any order.
 pub(crate) fn all_spans() -> Plan {
@@ -81,7 +83,17 @@ pub(crate) fn environment() -> Environment {
 }
 
 pub(crate) fn open(path: &Path, flags: &[&str]) -> Arc<Engine> {
-    Engine::open_in(config(path, flags), environment()).unwrap()
+    open_with(path, flags, environment())
+}
+
+/// Waits for a store that had the directory before: a thread of one of its queries may be the last to let go of it.
+pub(crate) fn open_with(path: &Path, flags: &[&str], environment: Environment) -> Arc<Engine> {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let is_held = |lock: File| matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
+    while File::open(path.join("lock")).is_ok_and(is_held) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    Engine::open_in(config(path, flags), environment).unwrap()
 }
 
 /// A span to write: its number is in its ids and its name.

@@ -5,7 +5,7 @@ mod faults;
 use super::NodeKeeper;
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::rows::RowSet;
-use crate::engine::store::testing::{TODAY, assert_sound, config, environment, trace_id};
+use crate::engine::store::testing::{TODAY, assert_sound, environment, open_with, trace_id};
 use crate::engine::store::{Engine, Environment, Failpoint, Failpoints, Sight, View};
 use crate::leaf::{EditionOrder, Leaf};
 use common::cluster::{
@@ -185,7 +185,7 @@ fn open(path: &Path, failpoints: Failpoints) -> Arc<NodeKeeper> {
 }
 
 fn open_in(path: &Path, environment: Environment) -> Arc<NodeKeeper> {
-    NodeKeeper::alone(Engine::open_in(config(path, &["--retentionPeriod=30d"]), environment).unwrap())
+    NodeKeeper::alone(open_with(path, &["--retentionPeriod=30d"], environment))
 }
 
 async fn filled(path: &Path) -> Arc<NodeKeeper> {

@@ -6,7 +6,7 @@ mod thinning;
 
 use super::{Memory, NamedBucket, NodeBucket, OldDaysConfig, Trouble};
 use crate::bucket::BucketConfig;
-use crate::engine::store::testing::{TODAY, all_spans, config, environment, trace_id};
+use crate::engine::store::testing::{TODAY, all_spans, environment, open_with, trace_id};
 use crate::engine::store::{Engine, Environment, Failpoints};
 use crate::node::snapshots::Snapshots;
 use crate::node::{NodeEraser, NodeKeeper};
@@ -156,7 +156,7 @@ impl Store {
             failpoints,
             ..environment()
         };
-        let engine = Engine::open_in(config(&path, &["--retentionPeriod=30d"]), environment).unwrap();
+        let engine = open_with(&path, &["--retentionPeriod=30d"], environment);
         let keeper = NodeKeeper::alone(engine.clone());
         let snapshots = Arc::new(Snapshots::new(&path, engine.clone(), None));
         let eraser = NodeEraser::alone(engine.clone(), snapshots).await.unwrap();

@@ -42,7 +42,7 @@ async fn no_day_that_waits_for_the_bucket_is_deleted_for_room() {
     store.close().await;
 
     let (path, limit) = (root.path().join("store"), "--retention.maxDiskSpaceUsageBytes=1KB");
-    let engine = Engine::open_in(config(&path, &["--retentionPeriod=30d", limit]), environment()).unwrap();
+    let engine = open_with(&path, &["--retentionPeriod=30d", limit], environment());
     let has_first_day = async || {
         engine.maintain().await.unwrap();
         engine.accept_limits().await.unwrap();
