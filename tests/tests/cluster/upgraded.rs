@@ -39,7 +39,8 @@ fn nodes_of_two_releases_serve_together() {
         for node in cluster.insert.iter_mut().chain(&mut cluster.select) {
             assert!(node.stop().success());
             node.start_upgraded();
-            load.wait_for_more(20);
+            // A client that has found this node stopped tries the next one before that is stopped, too.
+            load.wait_for_more(100);
         }
         check(&cluster.select[0]);
     });
