@@ -61,21 +61,9 @@ pub(super) fn change(state: &mut ClusterState, change: &BucketChange) -> Result<
 
 /// Gives up the move after a command that may have changed what a node holds of its day.
 pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
-    let disturbs = |event: &Event| {
-        matches!(
-            event,
-            Event::Placed(_)
-                | Event::TransferPlanned(_)
-                | Event::Released(_)
-                | Event::LossAccepted
-                | Event::LossAdmitted
-                | Event::Reunited(_)
-                | Event::ErasuresChanged
-        )
-    };
     // Closing days begins an epoch, but moves nothing. It happens each midnight, and a move may take longer than a day.
     let closes = events.first() == Some(&Event::KeepingChanged);
-    if state.bucket.moving().is_some() && !closes && events.iter().any(disturbs) {
+    if state.bucket.moving().is_some() && !closes && events.iter().any(Event::may_change_holdings) {
         Arc::make_mut(&mut state.bucket).job = None;
     }
 }

@@ -67,21 +67,9 @@ pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
     if events.contains(&Event::LossAccepted) {
         Arc::make_mut(&mut state.keeping).thin_again();
     }
-    let disturbs = |event: &Event| {
-        matches!(
-            event,
-            Event::Placed(_)
-                | Event::TransferPlanned(_)
-                | Event::Released(_)
-                | Event::LossAccepted
-                | Event::LossAdmitted
-                | Event::Reunited(_)
-                | Event::ErasuresChanged
-        )
-    };
     let Some(making) = &state.keeping.making else { return };
     let holders = state.placement.all_owners().into_iter().flatten().collect();
-    if events.iter().any(disturbs) || !making.awaited.is_subset(&holders) {
+    if events.iter().any(Event::may_change_holdings) || !making.awaited.is_subset(&holders) {
         Arc::make_mut(&mut state.keeping).making = None;
     }
 }

@@ -103,6 +103,22 @@ pub enum Event {
     Newer(serde_json::Value),
 }
 
+impl Event {
+    /// Whether a node may now hold other spans of a closed day than before. Then what replicas have told of it no longer counts.
+    pub(in crate::cluster) fn may_change_holdings(&self) -> bool {
+        matches!(
+            self,
+            Self::Placed(_)
+                | Self::TransferPlanned(_)
+                | Self::Released(_)
+                | Self::LossAccepted
+                | Self::LossAdmitted
+                | Self::Reunited(_)
+                | Self::ErasuresChanged
+        )
+    }
+}
+
 /// An accepted command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Applied {
