@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod config;
 pub mod contract;
 pub mod date;
+pub mod effort;
 pub mod erasure;
 #[cfg(test)]
 mod golden;

@@ -7,11 +7,14 @@ use crate::process::{Options, PATIENCE, Program, Server};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+/// That of [`Layout::with_secret`].
+pub const SECRET: &str = "the secret of this cluster, long enough";
 
 /// The clusters that run and have a [`Turn`].
 static RUNNING: Mutex<usize> = Mutex::new(0);
@@ -97,6 +100,19 @@ impl Layout {
     /// Insert and select nodes, as many of each.
     pub fn front_nodes(mut self, nodes: usize) -> Self {
         (self.insert, self.select) = (nodes, nodes);
+        self
+    }
+
+    /// All nodes prove to each other that they know [`SECRET`], which is written into `folder`.
+    ///
+    /// # Panics
+    /// If it cannot be written.
+    pub fn with_secret(mut self, folder: &Path) -> Self {
+        let file = folder.join("secret");
+        std::fs::write(&file, SECRET).expect("a file for the secret");
+        for flags in [&mut self.storage_flags, &mut self.insert_flags, &mut self.select_flags] {
+            flags.push(format!("--cluster.secretFile={}", file.display()));
+        }
         self
     }
 

@@ -1,6 +1,7 @@
 //! What the tests of whole programs share: processes and clusters of them, load that is counted, and suites that several
 //! implementations must pass.
 
+pub mod backup;
 pub mod certificates;
 pub mod cgroup;
 pub mod cluster;
@@ -17,11 +18,4 @@ pub mod sample;
 pub mod vtctl;
 pub mod vtgen;
 
-/// The one for `make test`, the other for `make test-long`: rounds, sizes and the like.
-pub fn effort<T>(usual: T, long: T) -> T {
-    if std::env::var_os("TEST_LONG").is_some() {
-        long
-    } else {
-        usual
-    }
-}
+pub use common::effort::effort;

@@ -123,18 +123,10 @@ impl Leak {
     }
 }
 
-fn with_secret(file: &Path) -> Layout {
-    std::fs::write(file, "the secret of this cluster, long enough").unwrap();
-    let (mut layout, flag) = (joined::layout(), format!("--cluster.secretFile={}", file.display()));
+fn layout(folder: &Path) -> Layout {
+    let mut layout = joined::layout().with_secret(folder);
     // Every query is logged, and must be without its filter.
     layout.select_flags.push("--search.logSlowQueryDuration=1ms".to_owned());
-    for flags in [
-        &mut layout.storage_flags,
-        &mut layout.insert_flags,
-        &mut layout.select_flags,
-    ] {
-        flags.push(flag.clone());
-    }
     layout
 }
 
@@ -154,7 +146,7 @@ fn all_done(cluster: &Cluster) -> bool {
 fn what_is_erased_comes_back_by_no_way() {
     let _turn = under_load::turn();
     let folder = tempfile::tempdir().unwrap();
-    let layout = with_secret(&folder.path().join("secret"));
+    let layout = layout(folder.path());
     let mut cluster = layout.clone().start();
     let leak = Leak {
         secrets: [1, 2, 3].map(Secret::new),

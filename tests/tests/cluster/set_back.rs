@@ -3,15 +3,9 @@
 
 use super::joined::layout;
 use super::under_load;
-use std::path::Path;
 use std::process::Command;
+use tests::backup::copy;
 use tests::cluster::Cluster;
-
-/// All of a folder, as it is now, into another one.
-pub fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status();
-    assert!(copied.expect("run cp").success(), "cp from {from:?}");
-}
 
 fn signal(cluster: &Cluster, node: usize, name: &str) {
     let pid = cluster.storage[node].pid().to_string();

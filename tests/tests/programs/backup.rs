@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
+use tests::backup::{copy, copy_snapshots};
 use tests::cluster::{Cluster, Layout};
 use tests::documents::{Document, Operator};
 use tests::load::{self, Load};
@@ -33,21 +34,6 @@ fn restoring_from(path: &Path) -> String {
     let flag = flag.expect("a flag with a backup");
     assert!(flag.ends_with("=/backup/monday"), "{flag}");
     flag.replace("/backup/monday", &path.display().to_string())
-}
-
-/// Copies a directory away from links and all, as a backup program would.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let target = to.join(entry.file_name());
-        match entry.path().is_dir() {
-            true => copy(&entry.path(), &target),
-            false => {
-                fs::copy(entry.path(), target).expect("a copy");
-            }
-        }
-    }
 }
 
 fn count(load: &Load, node: &Client) -> usize {
@@ -198,12 +184,7 @@ fn a_backup_is_restored_under_other_addresses_beside_the_living_cluster() {
     let made = made["members"].as_array().expect("members");
     let is_made = |one: &Value| one["done"] == true && one["version"] == made[0]["version"];
     assert!(made.len() == 3 && made.iter().all(is_made), "{made:?}");
-    let copied = |(n, node): (usize, &Server)| {
-        let path = backup.path().join(n.to_string());
-        copy(&node.data_dir().join("snapshots/monday"), &path);
-        path
-    };
-    let restore_from = old.storage.iter().enumerate().map(copied).collect();
+    let restore_from = copy_snapshots(&old, "monday", backup.path());
     check_snapshots_of_all_members(&old);
     // What comes later is in the old cluster alone.
     let later = Load::new(load::now(), 4, &[0]);

@@ -2,10 +2,10 @@
 
 mod long {
     use super::super::*;
-    use crate::set_back::copy;
     use common::cluster::BucketReport;
     use common::date::Date;
     use std::path::PathBuf;
+    use tests::backup::copy_snapshots;
     use tests::vtctl::{vtctl, vtctl_json};
     use vtstorage::engine::store::Failpoint;
 
@@ -112,12 +112,7 @@ mod long {
         let (cluster, days) = moved(&mut layout, bucket, &[]);
         let addr = cluster.storage[0].http_addr().to_string();
         vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
-        let copied = |(at, node): (usize, &Server)| {
-            let path = folder.path().join(at.to_string());
-            copy(&node.data_dir().join("snapshots/monday"), &path);
-            path
-        };
-        let restore_from = cluster.storage.iter().enumerate().map(copied).collect();
+        let restore_from = copy_snapshots(&cluster, "monday", folder.path());
         let before = objects(&cluster, bucket, days.first);
 
         let restored = Layout { restore_from, ..layout }.start();

@@ -1,10 +1,10 @@
 //! Nodes stop at each step, lose their disks, are set back, join and are restored, and a trace is erased.
 
 use super::*;
-use crate::set_back::copy;
 use common::cluster::ThinStage;
 use common::date::Date;
 use std::time::{Duration, Instant};
+use tests::backup::{copy, copy_snapshots};
 use tests::process::{Options, PATIENCE, Program};
 use tests::vtctl::{vtctl, vtctl_json};
 use vtstorage::engine::store::Failpoint;
@@ -145,12 +145,7 @@ fn a_day_of_a_restored_cluster_can_be_undone() {
     days.wait_for(&cluster, &[first, second]);
     let addr = cluster.storage[0].http_addr().to_string();
     vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
-    let copied = |(at, node): (usize, &Server)| {
-        let path = folder.path().join(at.to_string());
-        copy(&node.data_dir().join("snapshots/monday"), &path);
-        path
-    };
-    let restore_from = cluster.storage.iter().enumerate().map(copied).collect();
+    let restore_from = copy_snapshots(&cluster, "monday", folder.path());
     drop(cluster);
 
     let restored = Layout { restore_from, ..layout }.start();

@@ -19,11 +19,10 @@ use prost::Message as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
-use tests::cluster::{Cluster, Layout};
+use tests::cluster::{Cluster, Layout, SECRET};
 use tests::load::request_of;
 use tests::process::Server;
 
-const SECRET: &str = "the secret of this cluster, long enough";
 const TRACES: u64 = 240;
 const ONE_IN: u32 = 4;
 
@@ -184,17 +183,8 @@ fn wait_for_editions(cluster: &Cluster, day: u32, editions: (bool, bool)) {
 }
 
 fn layout(folder: &Path) -> Layout {
-    let file = folder.join("secret");
-    std::fs::write(&file, SECRET).unwrap();
-    let (mut layout, flag) = (joined::layout(), format!("--cluster.secretFile={}", file.display()));
+    let mut layout = joined::layout().with_secret(folder);
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
-    for flags in [
-        &mut layout.storage_flags,
-        &mut layout.insert_flags,
-        &mut layout.select_flags,
-    ] {
-        flags.push(flag.clone());
-    }
     layout
 }
 

@@ -189,8 +189,7 @@ impl Incident {
 
 /// Seeds of twelve days each.
 fn rounds() -> impl Iterator<Item = u64> {
-    let rounds = if std::env::var_os("TEST_LONG").is_some() { 5 } else { 1 };
-    (1..=rounds).map(|round| round * 100)
+    (1..=common::effort::effort(1, 5)).map(|round| round * 100)
 }
 
 /// The same days, round by round.

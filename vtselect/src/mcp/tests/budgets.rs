@@ -136,11 +136,7 @@ async fn an_attribute_of_a_megabyte_is_cut_and_can_be_read_in_pieces() {
 
 #[tokio::test]
 async fn a_huge_trace_breaks_no_budget() {
-    let count = if std::env::var_os("TEST_LONG").is_some() {
-        100_000
-    } else {
-        6_000
-    };
+    let count = common::effort::effort(6_000, 100_000);
     // A loop, a chain as deep as it is long, and failures that all have names of their own.
     let one = |id: u64| match id % 3 {
         0 => span((1, id, 1), ("batch", "SELECT row"), (id, 2)),

@@ -7,15 +7,7 @@ use vtstorage::engine::store::Failpoint;
 
 /// A cluster with all days on its disks.
 fn filled(days: &Days, folder: &Path) -> (Cluster, Layout, Answers) {
-    let (mut layout, secret) = (joined::layout(), folder.join("secret"));
-    std::fs::write(&secret, "the secret of this cluster, long enough").unwrap();
-    for flags in [
-        &mut layout.storage_flags,
-        &mut layout.insert_flags,
-        &mut layout.select_flags,
-    ] {
-        flags.push(format!("--cluster.secretFile={}", secret.display()));
-    }
+    let mut layout = joined::layout().with_secret(folder);
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
     let cluster = layout.clone().start();
     days.send(&cluster.insert[0], &AGES);

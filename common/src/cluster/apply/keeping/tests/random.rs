@@ -162,7 +162,7 @@ impl Thinning {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("TEST_LONG").is_some() { 1_000 } else { 50 }))]
+    #![proptest_config(ProptestConfig::with_cases(crate::effort::effort(50, 1_000)))]
 
     #[test]
     fn no_replica_lacks_a_span_of_an_edition(steps in prop::collection::vec(day_step(), 0..80)) {
