@@ -78,25 +78,28 @@ quick_checks() {
 # linted COMMAND…: where it compiles one of our crates, it lints it, too.
 linted() { RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/lint-and-compile.sh "$@"; }
 
-# list_tests TARGET…: builds tests, and lists them for `run_tests`, which then does not wait for a cargo that runs beside it. Always of the
-# whole workspace: a part of it would have other features of other crates, and everything would be compiled twice.
-list_tests() {
-  linted cargo nextest list --workspace --locked "$@" --list-type=binaries-only --message-format=json >"$scratch/tests.json"
+# Builds everything, and lists the tests for `run_tests`, which then does not wait for a cargo that runs beside it. Always the whole
+# workspace: a part of it would have other features of other crates, and everything would be compiled twice. Also what `check` does not
+# run: to build it takes less than to lint it apart, for which each library would be analysed once more.
+build() {
+  linted cargo build --workspace --bins --tests --examples --bench='*' --locked &&
+    linted cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/tests.json"
 }
 
-# run_tests PROFILE. More threads than cores, as many tests wait for timers.
+lint_and_build() {
+  beside quick_checks
+  step 'lints of Rust, and build of programs and tests' build
+  join quick_checks
+}
+
+# run_tests [FLAG…]. More threads than cores, as many tests wait for timers.
 run_tests() {
-  TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --profile="$1" --test-threads=$((2 * $(nproc) + 2))
+  TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --test-threads=$((2 * $(nproc) + 2)) "$@"
 }
 
 check() {
-  local path targets=(--lib --bin=vtctl --test=tidy)
-  for path in {common,vt*}/tests/{*.rs,*/main.rs}; do targets+=("--test=$(basename "${path%/main.rs}" .rs)"); done
-  quick_checks
-  # Also of what is not built here.
-  step 'lints of Rust' cargo clippy --workspace --all-targets --locked -- -D warnings
-  step "build of the crates' tests" list_tests "${targets[@]}"
-  step "tests of the crates" run_tests default
+  lint_and_build
+  step 'tests of the crates' run_tests --filterset='not package(tests) or kind(lib) or binary(tidy)'
 }
 
 scripts() {
@@ -107,18 +110,14 @@ scripts() {
   return "$failed"
 }
 
-build() { linted cargo build --workspace --bins --tests --examples --bench='*' --locked && list_tests --tests; }
-
 run_long_tests() {
-  VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} run_tests long
+  VT_SIM_SEEDS=${VT_SIM_SEEDS:-24} VT_CRASH_ROUNDS=${VT_CRASH_ROUNDS:-60} DIFFERENTIAL_ROUNDS=${DIFFERENTIAL_ROUNDS:-8} run_tests --profile=long
 }
 
 # everything COMMAND…: with the command that runs the tests in Rust.
 everything() {
   local failed=0
-  beside quick_checks
-  step 'lints of Rust, and build of programs and tests' build
-  join quick_checks
+  lint_and_build
   export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
   beside scripts
   step 'examples in comments' linted cargo test --workspace --doc --locked || failed=1
@@ -137,6 +136,6 @@ make_scratch
 trap finish EXIT
 case $1 in
   check) check ;;
-  test) everything run_tests default ;;
+  test) everything run_tests ;;
   long) TEST_LONG=1 everything run_long_tests ;;
 esac

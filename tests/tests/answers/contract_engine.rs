@@ -35,7 +35,7 @@ async fn engine_keeps_the_contract_when_it_merges() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_agrees_with_the_memory_store() {
-    contract_suite::differential(|| store(false), 1_000, effort(2, 8)).await;
+    contract_suite::differential(|| store(false), 1_000, effort(1, 8)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -51,10 +51,10 @@ fn load(to: &Client, ids: Range<u64>) {
     }
 }
 
-/// Has all at once group the spans by their texts, of which there are so many. Gives the number of answers; the others are told why
-/// they get none.
-fn answered_at_once(client: &Client, texts: u64) -> usize {
-    let together = Barrier::new(QUERIES);
+/// Has some queries at once group the spans by their texts, of which there are so many. Gives the number of answers; the others are
+/// told why they get none.
+fn answered_at_once(client: &Client, queries: usize, texts: u64) -> usize {
+    let together = Barrier::new(queries);
     let ask = || {
         together.wait();
         let (status, body) =
@@ -67,7 +67,7 @@ fn answered_at_once(client: &Client, texts: u64) -> usize {
         status
     };
     let statuses: Vec<u16> = thread::scope(|scope| {
-        let asking: Vec<_> = (0..QUERIES).map(|_| scope.spawn(ask)).collect();
+        let asking: Vec<_> = (0..queries).map(|_| scope.spawn(ask)).collect();
         asking.into_iter().map(|one| one.join().expect("an answer")).collect()
     });
     println!("statuses with {texts} texts: {statuses:?}");
@@ -77,10 +77,10 @@ fn answered_at_once(client: &Client, texts: u64) -> usize {
 /// First queries that fit one by one, then such that do not.
 fn ask_heavily(insert: &Client, select: &Client) {
     load(insert, 0..FITTING);
-    let answered = answered_at_once(select, FITTING);
+    let answered = answered_at_once(select, QUERIES, FITTING);
     assert!(answered > QUERIES / 2, "{answered} of {QUERIES} were answered");
     load(insert, FITTING..SPANS);
-    answered_at_once(select, SPANS);
+    answered_at_once(select, tests::effort(8, QUERIES), SPANS);
 }
 
 /// Whoever asks next is answered as if nothing had been.

@@ -183,6 +183,8 @@ pub(super) fn distinct(spans: Vec<Span>) -> Vec<Span> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
     #[test]
     fn searches_find_what_the_reference_finds(
         spans in spans(60).prop_map(distinct),

@@ -7,6 +7,8 @@ use proptest::prelude::*;
 use std::collections::BTreeSet;
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::effort::effort(64, 512)))]
+
     #[test]
     fn every_span_is_read_once_whatever_moves(
         factor in 1u8..3, nodes in 1u64..=3, steps in prop::collection::vec(any_step(), 1..120),

@@ -130,6 +130,8 @@ proptest! {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::effort::effort(64, 512)))]
+
     #[test]
     fn everything_is_read_once_or_reported_missing(
         histories in any_histories(),

@@ -160,7 +160,7 @@ prop_compose! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(crate::effort::effort(500, 4_000)))]
 
     #[test]
     fn traces_are_found_and_summarised_as_documented(

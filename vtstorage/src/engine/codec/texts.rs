@@ -209,6 +209,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
         #[test]
         fn texts_come_back(values in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2_000)) {
             round_trip(&values);

@@ -135,7 +135,7 @@ fn check(plan: &Plan, spans: &[Span], spread: crate::leaf::tests::Spread) -> Res
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(32, 192)))]
 
     #[test]
     fn groups_are_what_their_definition_says(

@@ -105,7 +105,7 @@ fn filters() -> impl Strategy<Value = Filter> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(32, 192)))]
 
     #[test]
     fn traces_and_calls_are_those_of_the_whole(

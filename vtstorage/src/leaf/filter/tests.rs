@@ -55,6 +55,8 @@ fn bounds() -> impl Strategy<Value = Vec<Bound>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
     #[test]
     fn a_head_batch_gives_the_rows_that_the_filter_means(
         spans in spans(90),

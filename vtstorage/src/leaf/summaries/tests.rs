@@ -71,6 +71,8 @@ prop_compose! {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
     #[test]
     fn traces_are_judged_whole_wherever_their_spans_lie(
         spans in spans(60).prop_map(distinct), filter in filter(), queries in vec((query(), ranges()), 1..4),
@@ -102,6 +104,8 @@ fn counted(kind: FunctionKind, of: Option<Column>) -> SpanFunction {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
     #[test]
     fn spans_of_whole_traces_are_grouped_wherever_they_lie(
         spans in spans(60).prop_map(distinct), filter in filter(), stages in vec(stage(), 0..3), range in ranges(),

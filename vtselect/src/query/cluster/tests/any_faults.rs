@@ -17,7 +17,7 @@ fn any_fault() -> impl Strategy<Value = Option<Fault>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(30, 120)))]
 
     #[test]
     fn each_span_is_there_once_or_the_answer_says_that_it_is_short(

@@ -88,7 +88,7 @@ fn with_shared_ids(mut spans: Vec<Span>) -> Vec<Span> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(192))]
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(48, 384)))]
 
     #[test]
     fn calls_are_what_their_definition_says(

@@ -107,6 +107,8 @@ fn expected(plan: &Plan, spans: &[Span]) -> String {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
+
     #[test]
     fn traces_are_found_by_their_roots_wherever_these_lie(
         spans in rooted_spans(), spread in spreads(), order in select(vec![Order::Newest, Order::Slowest]),
