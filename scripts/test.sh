@@ -122,9 +122,9 @@ everything() {
   beside scripts
   step 'examples in comments' linted cargo test --workspace --doc --locked || failed=1
   step 'tests in Rust' "$@" || failed=1
-  join scripts || failed=1
-  # Alone, as they take all cores.
+  # They take all cores, which clusters would not stand.
   VT_UI_CORPUS=${VT_UI_CORPUS:-75000} step 'tests in a browser' node tests/ui/support/run.js || failed=1
+  join scripts || failed=1
   return "$failed"
 }
 

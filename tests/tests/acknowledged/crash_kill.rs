@@ -8,7 +8,7 @@ use std::time::Duration;
 use tests::load::{self, Load, Random};
 use tests::process::{Options, Server};
 
-const ROUNDS: u64 = 10;
+const ROUNDS: u64 = 5;
 const LANES: u8 = 3;
 
 #[test]

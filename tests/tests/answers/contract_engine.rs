@@ -30,7 +30,8 @@ async fn engine_keeps_the_contract() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_keeps_the_contract_when_it_merges() {
     // Only where there are several blocks do merges make a difference.
-    contract_suite::run_in(&[Mode::BlockPerWrite, Mode::Mixed], || store(true)).await;
+    let modes = effort::<&[Mode]>(&[Mode::BlockPerWrite], &[Mode::BlockPerWrite, Mode::Mixed]);
+    contract_suite::run_in(modes, || store(true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -34,8 +34,8 @@ const [server, browser] = await Promise.all([
   chromium.launchServer(LAUNCH),
 ]);
 const env = { ...process.env, VT_UI_URL: server.url, VT_UI_BROWSER: browser.wsEndpoint() };
-// Pages beside each other would make times meaningless.
-const atOnce = process.env['VT_UI_TIMES'] ? 1 : availableParallelism();
+// Pages beside each other would make times meaningless. Else one more than there are cores, as a test waits for timers, too.
+const atOnce = process.env['VT_UI_TIMES'] ? 1 : availableParallelism() + 1;
 const tests = spawn(process.execPath, ['--test', `--test-concurrency=${atOnce}`, ...files], { env, stdio: 'inherit' });
 const status = await new Promise((resolve) => tests.on('exit', (code) => resolve(code ?? 1)));
 await Promise.all([server.stop(), browser.close()]);

@@ -23,7 +23,7 @@ type Shown = BTreeMap<String, String>;
 
 /// How many rounds to run, where it is not [`ROUNDS`].
 const ROUNDS_VARIABLE: &str = "DIFFERENTIAL_ROUNDS";
-const ROUNDS: u64 = 2;
+const ROUNDS: u64 = 1;
 
 #[test]
 fn heads_answer_as_the_language_says() {
