@@ -86,19 +86,14 @@ build() {
     linted cargo nextest list --workspace --tests --locked --list-type=binaries-only --message-format=json >"$scratch/tests.json"
 }
 
-lint_and_build() {
-  beside quick_checks
-  step 'lints of Rust, and build of programs and tests' build
-  join quick_checks
-}
-
 # run_tests [FLAG…]. More threads than cores, as many tests wait for timers.
 run_tests() {
   TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --test-threads=$((2 * $(nproc) + 2)) "$@"
 }
 
 check() {
-  lint_and_build
+  quick_checks # first, so that nobody waits for a build to hear of a wrong format
+  step 'lints of Rust, and build of programs and tests' build
   step 'tests of the crates' run_tests --filterset='not package(tests) or kind(lib) or binary(tidy)'
 }
 
@@ -117,7 +112,9 @@ run_long_tests() {
 # everything COMMAND…: with the command that runs the tests in Rust.
 everything() {
   local failed=0
-  lint_and_build
+  beside quick_checks
+  step 'lints of Rust, and build of programs and tests' build
+  join quick_checks
   export VT_BIN_DIR=$CARGO_TARGET_DIR/debug
   beside scripts
   step 'examples in comments' linted cargo test --workspace --doc --locked || failed=1

@@ -122,8 +122,7 @@ async fn cluster(silent: Option<u64>) -> Store {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_keeps_the_contract() {
-    // The test below has heads and blocks at a time.
-    contract_suite::run_in(effort(&[Mode::Head], &Mode::ALL), || cluster(None)).await;
+    contract_suite::run(|| cluster(None)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
