@@ -29,7 +29,7 @@ fn no_day_is_deleted_on_all_nodes_for_a_file_on_one() {
     // Without the spans the disk would be just below the limit.
     disks[0].fill_to(0.902);
     cluster.wait("the others have its slots", || slots_of_first(&cluster) == 0);
-    let end = Instant::now() + tests::effort(RETENTION * 4 / 3, RETENTION * 2);
+    let end = Instant::now() + RETENTION * 2;
     while Instant::now() < end {
         assert!(load.check_count(&cluster.select[0]), "a complete answer");
         std::thread::sleep(Duration::from_secs(2));
