@@ -155,7 +155,7 @@ test('Back leads to the form of a comparison also while traces are being read', 
   await field.waitFor();
 });
 
-test('Back leads to where one was in a list, which comes later than the page', async () => {
+test('Back leads to where one was in a list, also when what is above it comes later', async () => {
   const page = await browser.page('');
   const link = page.locator('.traces tbody a').nth(25);
   await link.waitFor();
@@ -167,8 +167,13 @@ test('Back leads to where one was in a list, which comes later than the page', a
   assert.ok(place > 100, `${place} px`);
   await link.click();
   await page.getByRole('treegrid', { name: 'Spans' }).waitFor();
+  const release = await hold(page, '**/logsql/query');
   await page.goBack();
-  await page.waitForFunction((place) => Math.abs(window.scrollY - place) < 5, place);
+  await page.waitForFunction(() => window.scrollY > 0 && document.querySelector('.traces') !== null);
+  release();
+  await page.locator('.chart.durations').waitFor();
+  await still(page);
+  assert.equal(await page.evaluate(() => window.scrollY), place);
 });
 
 test('whoever comes back to a page while it is loaded gets it once', async () => {

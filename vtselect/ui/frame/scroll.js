@@ -17,16 +17,25 @@ export function placeOnPage(isLeft) {
   return isLeft && isByHistory() ? (left.get(address) ?? 0) : 0;
 }
 
-/** Scrolls once the page is long enough, unless somebody does something before. @param {HTMLElement} page @param {number} place @param {AbortSignal} signal */
+/**
+ * Scrolls once the page is long enough, and stays there, until somebody does something.
+ * @param {HTMLElement} page @param {number} place @param {AbortSignal} signal
+ */
 export function scrollTo(page, place, signal) {
-  const life = new AbortController();
   const grown = new ResizeObserver(() => {
     if (document.documentElement.scrollHeight - window.innerHeight < place) return;
     window.scrollTo(0, place);
-    life.abort();
+    grown.disconnect();
   });
-  const ended = AbortSignal.any([life.signal, signal]);
-  ended.addEventListener('abort', () => grown.disconnect());
-  for (const act of ['wheel', 'pointerdown', 'keydown']) window.addEventListener(act, () => life.abort(), { signal: ended, passive: true });
+  // The place is one on the whole page. A browser would follow the rows in sight while parts above them come, and so count these twice.
+  page.style.overflowAnchor = 'none';
+  const acted = new AbortController();
+  const ended = AbortSignal.any([acted.signal, signal]);
+  ended.addEventListener('abort', () => {
+    grown.disconnect();
+    page.style.overflowAnchor = '';
+  });
+  for (const act of ['wheel', 'pointerdown', 'keydown'])
+    window.addEventListener(act, () => acted.abort(), { signal: ended, passive: true });
   grown.observe(page);
 }
