@@ -68,7 +68,7 @@ before(async () => {
   await send(server.url, [...first.spans, ...second.spans, plain]);
 });
 after(async () => {
-  await Promise.all([browser.close(), server.stop()]);
+  await browser.close(server);
   await rm(folder, { recursive: true });
 });
 

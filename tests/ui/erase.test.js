@@ -33,8 +33,7 @@ before(async () => {
   token = await readFile(join(folder, 'data', 'operator.token'), 'utf8');
 });
 after(async () => {
-  await browser.close();
-  await server.stop();
+  await browser.close(server);
   await rm(folder, { recursive: true });
 });
 
@@ -127,8 +126,9 @@ test('it is offered to those with the right, and not for all spans or behind pip
   const file = join(folder, 'users.toml');
   await writeFile(file, user('ann', ['select', 'erase']) + user('bob', ['select', 'admin']));
   const guarded = await start([`--auth.config=${file}`]);
-  context.after(guarded.stop);
-  const page = await browser.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
+  const own = await open();
+  context.after(() => own.close(guarded));
+  const page = await own.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
   const offer = page.getByRole('button', { name: 'Erase…' });
   const signIn = async (/** @type {string} */ name) => {
     await page.getByLabel('Name', { exact: true }).fill(name);

@@ -100,11 +100,13 @@ before(async () => {
   [browser, ...servers] = await Promise.all([open(), start(flags(0)), start(flags(1))]);
 });
 after(async () => {
-  balancer.close().closeAllConnections();
-  for (const provider of [company, partner]) provider.stop();
-  await Promise.all(servers.map((server) => server.stop()));
-  await rm(folder, { recursive: true });
-  await browser.close();
+  try {
+    await browser.close(...servers);
+  } finally {
+    balancer.close().closeAllConnections();
+    for (const provider of [company, partner]) provider.stop();
+    await rm(folder, { recursive: true });
+  }
 });
 
 /** New lines of both audit logs in short, but for those of pages that ask before anybody has signed in. None may have a secret. */
@@ -310,10 +312,11 @@ test('with the provider away, sessions, tokens and passwords go on, also after a
   assert.equal(await ask(token()), 200);
 
   await waiting.getByRole('link', { name: 'Try again' }).click();
-  await waiting.getByLabel('Name').fill('local');
-  await waiting.getByLabel('Password').fill(PASSWORD);
+  const form = waiting.getByRole('dialog', { name: 'Sign in' });
+  await form.getByLabel('Name').fill('local');
+  await form.getByLabel('Password').fill(PASSWORD);
   await waiting.keyboard.press('Enter');
-  await waiting.getByRole('dialog').waitFor({ state: 'detached' });
+  await form.waitFor({ state: 'detached' });
   assert.equal(await who(waiting), 'local in 0:0');
   assert.deepEqual(await audited(), ['sign-in | success | local']);
 });

@@ -44,12 +44,7 @@ before(async () => {
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 });
-after(() =>
-  browser
-    .close()
-    .finally(server.stop)
-    .finally(() => rm(folder, { recursive: true, force: true })),
-);
+after(() => browser.close(server).finally(() => rm(folder, { recursive: true, force: true })));
 
 test('the status leads to the days, which fit on a phone', async () => {
   const page = await browser.page(`${server.url}/ui/status`, { width: 375 });

@@ -43,10 +43,7 @@ before(async () => {
   [browser, server] = await Promise.all([open(), start()]);
   await send(server.url, Array.from({ length: 600 }, (_, number) => order(number)).flat());
 });
-after(async () => {
-  await browser.close();
-  await server.stop();
-});
+after(() => browser.close(server));
 
 /** @param {string} path @param {import('./support/browser.js').Wanted} [wanted] */
 const visit = (path, wanted) => browser.page(`${server.url}/ui/${path}`, wanted);

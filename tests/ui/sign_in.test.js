@@ -36,8 +36,7 @@ before(async () => {
   [browser, server] = await Promise.all([open(), start([`--auth.config=${file}`])]);
 });
 after(async () => {
-  await browser.close();
-  await server.stop();
+  await browser.close(server);
   await rm(folder, { recursive: true });
 });
 

@@ -11,7 +11,7 @@ let browser;
 /** @type {Awaited<ReturnType<typeof start>>} */
 let server;
 before(async () => void ([browser, server] = await Promise.all([open(), start(['--auth.operatorTokenOptional'])])));
-after(() => browser.close().finally(server.stop));
+after(() => browser.close(server));
 
 /** @param {string} retention */
 async function keepFor(retention) {

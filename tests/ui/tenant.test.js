@@ -31,12 +31,8 @@ before(async () => {
   [browser, server] = await Promise.all([open(), start([`--tenant.config=${tenants}`])]);
 });
 after(async () => {
-  try {
-    await browser.close();
-  } finally {
-    await server.stop();
-    await rm(folder, { recursive: true });
-  }
+  await browser.close(server);
+  await rm(folder, { recursive: true });
 });
 
 test('who names no tenant reads which one it is, and finds the way back to it', async () => {
@@ -89,8 +85,9 @@ test('users are offered their own tenants, and no picker where they have one', a
   await writeFile(join(folder, 'users.toml'), ['open = ["health"]\n', ...users].join(''));
   await writeFile(join(folder, 'teams.toml'), TENANTS + teams.join(''));
   const guarded = await start([`--auth.config=${join(folder, 'users.toml')}`, `--tenant.config=${join(folder, 'teams.toml')}`]);
-  t.after(() => guarded.stop());
-  const page = await browser.page(`${server.url}/ui/`);
+  const own = await open();
+  t.after(() => own.close(guarded));
+  const page = await own.page(`${server.url}/ui/`);
   const [button, panel] = [page.getByTitle('Tenant'), page.getByRole('group', { name: 'Tenant' })];
   const shown = (/** @type {string} */ name) => button.filter({ hasText: name }).waitFor();
   const comeAs = async (/** @type {string} */ user) => {

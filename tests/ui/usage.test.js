@@ -28,7 +28,7 @@ before(async () => {
   await Promise.all([send('0', 'reports', 400), send('0', 'shop', 40), send('5', 'elsewhere', 100)]);
   assert.ok((await fetch(`${server.url}/internal/force_flush`, { method: 'POST' })).ok);
 });
-after(() => browser.close().finally(server.stop));
+after(() => browser.close(server));
 
 /** The names in the first table, once it has this title. @param {import('playwright-core').Page} page @param {string} title */
 async function names(page, title) {

@@ -93,9 +93,13 @@ export async function open() {
       }
     },
 
-    /** Ends the browser. Fails if a page had errors. */
-    async close() {
+    /**
+     * Ends the browser. Fails if a page had errors.
+     * @param {import('./server.js').Server[]} servers Stopped after it, as a page that loses its server has errors
+     */
+    async close(...servers) {
       await chromiumBrowser.close();
+      await Promise.all(servers.map((one) => one.stop()));
       const faults = opened.flatMap(({ faults }) => faults);
       assert.deepEqual(faults, [], 'errors in pages');
     },
