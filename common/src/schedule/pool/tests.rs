@@ -112,10 +112,12 @@ fn others_help_with_a_query_and_what_all_use_is_counted() {
             helped.wait();
         });
         both.wait();
+        drop(inner);
         done.send(()).unwrap();
     });
     is_done.recv().unwrap();
-    drop(pool);
+    // Only the last handle waits for the threads, which count what they used after their jobs.
+    drop(Arc::into_inner(pool).unwrap());
     assert!(query.usage().cpu() > Duration::ZERO);
 }
 
