@@ -1,17 +1,26 @@
 //! Clusters whose nodes are all somewhere else than before: moved, or restored from a backup.
 
-use super::seats::{Cluster, Kind, until_state};
+use super::seats::{Cluster, Kind, until, until_state};
 use super::settings;
+use crate::cluster::disk::{Family, MetaDisk as _};
 use crate::cluster::enter_restored;
 use common::cluster::ClusterState;
 use std::sync::Arc;
 
-/// Seats at other addresses in the same network, with a copy of what the nodes of `old` have on disk.
+/// Seats at other addresses in the same network, with a copy of what the nodes of `old` have on disk, all after the same command.
 async fn restored(old: &Cluster) -> Cluster {
     let mut cluster = Cluster::new(Kind::Memory, old.seats.len(), old.seats.len());
     cluster.net = old.net.clone();
-    for (seat, backup) in cluster.seats.iter_mut().zip(&old.seats) {
-        seat.disk = Arc::new(backup.disk.copy());
+    // As `vtctl` does with snapshots. Else most nodes might elect a leader without commands that another one has applied.
+    until("copies of one state", async || {
+        for (seat, backup) in cluster.seats.iter_mut().zip(&old.seats) {
+            seat.disk = Arc::new(backup.disk.copy());
+        }
+        let state = |at: usize| cluster.seats[at].disk.load(Family::State).unwrap();
+        (1..old.seats.len()).all(|at| state(at) == state(0))
+    })
+    .await;
+    for seat in &cluster.seats {
         enter_restored(&*seat.disk, "monday").await.unwrap();
     }
     cluster

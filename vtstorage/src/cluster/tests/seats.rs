@@ -36,7 +36,7 @@ pub(super) async fn until_state(node: &ClusterNode, is_met: impl Fn(&ClusterStat
 }
 
 /// Awaits a condition that nothing signals.
-pub(super) async fn until(what: &str, is_met: impl AsyncFn() -> bool) {
+pub(super) async fn until(what: &str, mut is_met: impl AsyncFnMut() -> bool) {
     let polled = async {
         while !is_met().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
