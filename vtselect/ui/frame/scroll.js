@@ -27,7 +27,7 @@ export function scrollTo(page, place, signal) {
     window.scrollTo(0, place);
     grown.disconnect();
   });
-  // The place is one on the whole page. A browser would follow the rows in sight while parts above them come, and so count these twice.
+  // The place already includes the parts above it that are still to come. Scroll anchoring would add their height again.
   page.style.overflowAnchor = 'none';
   const acted = new AbortController();
   const ended = AbortSignal.any([acted.signal, signal]);

@@ -11,7 +11,8 @@ use std::sync::Arc;
 async fn restored(old: &Cluster) -> Cluster {
     let mut cluster = Cluster::new(Kind::Memory, old.seats.len(), old.seats.len());
     cluster.net = old.net.clone();
-    // As `vtctl` does with snapshots. Else most nodes might elect a leader without commands that another one has applied.
+    // Else most nodes might elect a leader that lacks entries which another node has applied. This is stricter than `vtctl`, which
+    // compares only the `version` of snapshots: an election or a change of voters between two of them goes unnoticed there.
     until("copies of one state", async || {
         for (seat, backup) in cluster.seats.iter_mut().zip(&old.seats) {
             seat.disk = Arc::new(backup.disk.copy());
