@@ -1,6 +1,9 @@
 //! Data directories as an earlier release has left them: today's programs open them, and answer as it did. `tests/released` has
 //! them, and says how another one is made.
 
+pub(crate) mod deployment;
+mod lifecycle;
+
 use super::under_load;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -26,7 +29,7 @@ struct Answered {
     answer: Vec<Value>,
 }
 
-fn released() -> PathBuf {
+pub(crate) fn released() -> PathBuf {
     // Cargo says it to tests, too: they may have been built elsewhere.
     let root = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| env!("CARGO_MANIFEST_DIR").into());
     PathBuf::from(root).join("released")
@@ -99,8 +102,10 @@ fn request(number: u64, start: u64) -> Value {
     }]})
 }
 
-fn questions() -> Vec<String> {
-    let (start, end) = (DAYS[0] / 1_000 - 1, DAYS[1] / 1_000 + 1_000_000_000);
+/// `first` and `last` are the times of the oldest and the newest request, in nanoseconds.
+fn questions(first: u64, last: u64) -> Vec<String> {
+    let start = first / 1_000 - 1;
+    let end = last / 1_000 + 1_000_000_000;
     let [jaeger, logsql] = ["/select/jaeger/api", "/select/logsql/query?query="];
     let mut questions = vec![
         format!("{jaeger}/services"),
@@ -212,6 +217,36 @@ fn releases() -> Vec<PathBuf> {
     folders
 }
 
+/// The releases that have this file. Earlier ones lack the features that it is about.
+pub(crate) fn releases_with(file: &str) -> Vec<PathBuf> {
+    let mut folders = releases();
+    folders.retain(|folder| folder.join(file).exists());
+    assert!(!folders.is_empty(), "no release has {file}");
+    folders
+}
+
+/// The commit that `VT_RELEASE` names, for the tests that record a release.
+pub(crate) struct RecordedRelease {
+    pub(crate) commit: String,
+    pub(crate) programs: PathBuf,
+    /// Its folder in `tests/released`
+    pub(crate) folder: PathBuf,
+}
+
+impl RecordedRelease {
+    pub(crate) fn from_environment() -> Self {
+        let commit = std::env::var("VT_RELEASE").expect("VT_RELEASE, a commit");
+        let programs = release::programs(&commit).expect("the programs of the release");
+        let folder = released().join(&commit);
+        std::fs::create_dir_all(&folder).expect("a folder");
+        Self {
+            commit,
+            programs,
+            folder,
+        }
+    }
+}
+
 #[test]
 fn a_single_node_opens_them() {
     for release in releases() {
@@ -257,7 +292,7 @@ fn a_cluster_opens_them() {
     }
 }
 
-fn write(release: &Path, name: &str, data: &Path, answers: &[Answered]) {
+fn write(release: &Path, name: &str, data: &Path, answers: &impl Serialize) {
     let packed = tar(&["-c", "--exclude=LOG*", "--sort=name", "."], data, b"");
     let answers = serde_json::to_vec(answers).expect("JSON");
     for (kind, bytes) in [("tar", packed), ("json", answers)] {
@@ -266,9 +301,9 @@ fn write(release: &Path, name: &str, data: &Path, answers: &[Answered]) {
     }
 }
 
-fn answers(server: &Client) -> Vec<Answered> {
+fn answers(server: &Client, questions: &[String]) -> Vec<Answered> {
     let tenants = [0, 1].into_iter();
-    let asked = tenants.flat_map(|tenant| questions().into_iter().map(move |path| (tenant, path)));
+    let asked = tenants.flat_map(|tenant| questions.iter().map(move |path| (tenant, path.clone())));
     let answered = asked.map(|(tenant, path)| Answered {
         answer: ask(server, tenant, &path),
         tenant,
@@ -285,10 +320,8 @@ fn flush(server: &Server) {
 #[test]
 #[ignore = "makes the directories of the release that VT_RELEASE names: see tests/released/README.md"]
 fn store_what_a_release_leaves() {
-    let commit = std::env::var("VT_RELEASE").expect("VT_RELEASE, a commit");
-    let programs = release::programs(&commit).expect("the programs of the release");
-    let folder = released().join(&commit);
-    std::fs::create_dir_all(&folder).expect("a folder");
+    let RecordedRelease { programs, folder, .. } = RecordedRelease::from_environment();
+    let questions = questions(DAYS[0], DAYS[1]);
 
     let data = tempfile::tempdir().expect("a temporary directory");
     let options = Options::default().from_folder(&programs).data_dir(data.path());
@@ -297,7 +330,7 @@ fn store_what_a_release_leaves() {
     flush(&server);
     // These stay in the log.
     send(&server, 2);
-    let answered = answers(&server);
+    let answered = answers(&server, &questions);
     server.kill();
     write(&folder, "single", data.path(), &answered);
 
@@ -312,7 +345,7 @@ fn store_what_a_release_leaves() {
     send(&cluster.insert[0], 2);
     cluster.storage[2].kill();
     send(&cluster.insert[0], 3);
-    let answered = answers(&cluster.select[0]);
+    let answered = answers(&cluster.select[0], &questions);
     cluster.storage.iter_mut().for_each(Server::kill);
     write(&folder, "cluster", data.path(), &answered);
 }
