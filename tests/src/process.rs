@@ -488,7 +488,7 @@ fn drain(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<String> {
 }
 
 /// The program under test: in `VT_BIN_DIR` where that is set, else built for the profile of this test.
-pub(crate) fn binary_named(name: &'static str) -> PathBuf {
+pub fn binary_named(name: &'static str) -> PathBuf {
     static BUILT: Mutex<BTreeMap<&'static str, PathBuf>> = Mutex::new(BTreeMap::new());
     match std::env::var_os("VT_BIN_DIR") {
         Some(dir) => PathBuf::from(dir).join(name),

@@ -19,12 +19,14 @@ CASES = [
     ("vt-cluster", "cluster-tls.yaml"),
     ("vt-cluster", "../released/0.1.0/vt-cluster-values.yaml"),
     ("vt-cluster", "../released/0.2.0/vt-cluster-values.yaml"),
+    ("vt-cluster", "../released/0.3.0/vt-cluster-values.yaml"),
     ("vt-single", None),
     ("vt-single", "single-everything.yaml"),
     ("vt-single", "single-brought.yaml"),
     ("vt-single", "single-tls.yaml"),
     ("vt-single", "../released/0.1.0/vt-single-values.yaml"),
     ("vt-single", "../released/0.2.0/vt-single-values.yaml"),
+    ("vt-single", "../released/0.3.0/vt-single-values.yaml"),
 ]
 # Not of Kubernetes itself.
 FOREIGN = {"VMServiceScrape", "ServiceMonitor", "HTTPRoute"}

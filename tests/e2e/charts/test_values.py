@@ -359,7 +359,7 @@ def test_values_of_a_parent_chart_are_let_pass():
     template("vt-cluster", None, "--set", "global.storageClass=x", "--set", "enabled=true", "--set", "tags.tracing=true")
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
 @pytest.mark.parametrize("chart", ["vt-cluster", "vt-single"])
 def test_values_of_releases_still_fit(tmp_path, chart, version):
     """Who keeps them in a file keeps what they request, too."""

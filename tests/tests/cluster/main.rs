@@ -3,6 +3,7 @@
 
 mod bucket;
 mod by_the_manual;
+mod compatibility;
 mod crashed_while_draining;
 mod crowded_disk;
 mod cut_network;

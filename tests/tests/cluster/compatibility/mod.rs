@@ -1,0 +1,91 @@
+//! The public interface of each release is still there: flags, `vtctl` commands, HTTP routes, JSON fields and metrics. Today's programs
+//! may have more. `tests/released` has the records, and says how they are made. Chart values are tested in `tests/e2e/charts`.
+
+mod command_lines;
+#[allow(dead_code, reason = "the tests of isolation use the rest")]
+#[path = "../../programs/isolation/corpus.rs"]
+mod corpus;
+mod metrics;
+mod responses;
+#[allow(dead_code, reason = "the tests of programs use the rest")]
+#[path = "../../programs/routes.rs"]
+mod routes;
+mod running;
+
+use crate::stored_by_releases::RecordedRelease;
+use crate::stored_by_releases::deployment::Topology;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::Path;
+
+/// Such as the flags of a program, or the fields of a response.
+type Items = BTreeSet<String>;
+
+/// A part of the public interface. In its file, each heading is followed by its items, which are indented.
+#[derive(Default, PartialEq, Debug)]
+struct Interface(BTreeMap<String, Items>);
+
+impl Interface {
+    fn read(file: &Path) -> Self {
+        let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        let mut interface = Self::default();
+        let mut heading = "";
+        for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            match line.strip_prefix("  ") {
+                Some(item) => interface.add(heading, [item.to_owned()]),
+                None => heading = line,
+            }
+        }
+        assert!(!interface.0.is_empty(), "{} is empty", file.display());
+        interface
+    }
+
+    fn write(&self, file: &Path) {
+        std::fs::write(file, self.to_string()).expect("a file");
+    }
+
+    fn add(&mut self, heading: &str, items: impl IntoIterator<Item = String>) {
+        for item in items {
+            self.0.entry(heading.to_owned()).or_default().insert(item);
+        }
+    }
+
+    /// Keeps the items for which `keep(heading, item)` is true.
+    fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
+        self.0.retain(|heading, items| {
+            items.retain(|item| keep(heading, item));
+            !items.is_empty()
+        });
+    }
+
+    fn contains(&self, heading: &str, item: &str) -> bool {
+        self.0.get(heading).is_some_and(|items| items.contains(item))
+    }
+
+    /// For what is left of a record after all that still exists was removed.
+    #[track_caller]
+    fn assert_nothing_is_missing(&self, release: &Path) {
+        let release = release.display();
+        assert!(self.0.is_empty(), "{release} had this, and it is gone:\n{self}");
+    }
+}
+
+impl fmt::Display for Interface {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (heading, items) in &self.0 {
+            writeln!(out, "{heading}")?;
+            items.iter().try_for_each(|item| writeln!(out, "  {item}"))?;
+        }
+        Ok(())
+    }
+}
+
+#[test]
+#[ignore = "records the release that VT_RELEASE names: see tests/released/README.md"]
+fn store_the_interface_of_a_release() {
+    let release = RecordedRelease::from_environment();
+    command_lines::record_flags(&release);
+    metrics::record_declared(&release);
+    running::record(&release, Topology::Single);
+    running::record(&release, Topology::Cluster);
+}

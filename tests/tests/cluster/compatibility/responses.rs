@@ -1,0 +1,111 @@
+//! The fields of JSON responses, as `PATH: TYPE`.
+
+use super::{Items, corpus};
+use serde_json::Value;
+use tests::process::Server;
+use tests::vtctl::vtctl;
+use url::form_urlencoded::Serializer;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// For a record: values that have no fields or items. A `null` has the type `any`
+    Leaves,
+    /// For a comparison: all values, each also with the type `any`
+    All,
+}
+
+/// The fields of the response to a line of `tests/released/requests.txt`; none if the request fails.
+pub(super) fn fields(node: &Server, request: &str, detail: Detail) -> Items {
+    let mut items = Items::new();
+    let body = send(node, &corpus::filled_in(request)).unwrap_or_default();
+    // LogsQL responds with a value on each line.
+    for value in serde_json::Deserializer::from_str(&body)
+        .into_iter()
+        .map_while(Result::ok)
+    {
+        collect("$", &value, detail, &mut items);
+    }
+    items
+}
+
+fn send(node: &Server, request: &str) -> Option<String> {
+    let (method, target) = request.split_once(' ').expect("a method");
+    let (status, body) = match method {
+        "GET" => match target.split_once('?') {
+            Some((path, parameters)) => node.try_get(&format!("{path}?{}", encoded(parameters)))?,
+            None => node.try_get(target)?,
+        },
+        "POST" => {
+            let (path, body) = target.split_once(' ').unwrap_or((target, ""));
+            node.post(path, "application/json", body.as_bytes())
+        }
+        "FORM" => {
+            let (path, form) = target.split_once(' ').expect("a form");
+            node.post(path, "application/x-www-form-urlencoded", encoded(form).as_bytes())
+        }
+        "VTCTL" => {
+            let line = format!("{target} --json --addr {}", node.http_addr());
+            return Some(vtctl(&line.split(' ').collect::<Vec<_>>(), &[]).stdout);
+        }
+        _ => panic!("unknown method in {request}"),
+    };
+    (status == 200).then_some(body)
+}
+
+fn encoded(parameters: &str) -> String {
+    let pairs = parameters.split('&').filter_map(|pair| pair.split_once('='));
+    Serializer::new(String::new()).extend_pairs(pairs).finish()
+}
+
+fn collect(path: &str, value: &Value, detail: Detail, items: &mut Items) {
+    let (kind, is_leaf) = match value {
+        Value::Null => ("any", true),
+        Value::Bool(_) => ("boolean", true),
+        Value::Number(_) => ("number", true),
+        Value::String(_) => ("string", true),
+        Value::Array(values) => {
+            for value in values {
+                collect(&format!("{path}[]"), value, detail, items);
+            }
+            ("array", values.is_empty())
+        }
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                let key = if is_data(key) { "*" } else { key };
+                collect(&format!("{path}.{key}"), value, detail, items);
+            }
+            ("object", fields.is_empty())
+        }
+    };
+    if is_leaf || detail == Detail::All {
+        items.insert(format!("{path}: {kind}"));
+    }
+    if detail == Detail::All {
+        items.insert(format!("{path}: any"));
+    }
+}
+
+/// Whether a key is a number, date, address or id, and not the name of a field.
+fn is_data(key: &str) -> bool {
+    let is_id = key.len() >= 8 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_id || key.starts_with(|first: char| first.is_ascii_digit())
+}
+
+#[test]
+fn a_field_may_be_added_but_not_renamed_or_retyped() {
+    let fields = |json: &str, detail| {
+        let mut items = Items::new();
+        collect("$", &serde_json::from_str(json).unwrap(), detail, &mut items);
+        items
+    };
+    let released = fields(r#"{"days":[{"spans":1}],"note":null,"by":{"7":true}}"#, Detail::Leaves);
+    let is_compatible = |json| released.is_subset(&fields(json, Detail::All));
+    assert!(is_compatible(
+        r#"{"days":[{"spans":2,"new":1}],"note":"x","by":{"8":false}}"#
+    ));
+    assert!(!is_compatible(r#"{"days":[{"rows":1}],"note":null,"by":{"7":true}}"#));
+    assert!(!is_compatible(
+        r#"{"days":[{"spans":"1"}],"note":null,"by":{"7":true}}"#
+    ));
+    assert!(!is_compatible(r#"{"days":[{"spans":1}],"by":{"7":true}}"#));
+}
