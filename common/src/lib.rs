@@ -26,6 +26,7 @@ pub mod rpc;
 pub mod rpc_status;
 pub mod running;
 pub mod schedule;
+pub mod skip;
 pub mod span;
 pub mod telemetry;
 pub mod tenancy;

@@ -99,7 +99,7 @@ mod tests {
         assert!(length() == 0 && !reserve.give_back());
         reserve.fill(AMPLE);
         if length() == 0 {
-            println!("SKIPPED: this file system reserves nothing");
+            common::skip::skip_test("needs a file system with fallocate");
             return;
         }
         assert_eq!(length(), PIECE);

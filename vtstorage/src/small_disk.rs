@@ -21,7 +21,7 @@ impl SmallDisk {
         if mount.is_ok_and(|mount| mount.status.success()) {
             return Some(Self(dir));
         }
-        println!("SKIPPED: no small file system here (mounting needs root)");
+        common::skip::skip_test("needs root to mount a small file system");
         None
     }
 

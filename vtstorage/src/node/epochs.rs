@@ -147,6 +147,7 @@ mod tests {
         epochs.applied(&at(1));
         epochs.applied(&at(2));
         let Some(long_ago) = Instant::now().checked_sub(GRACE) else {
+            common::skip::skip_test("needs a monotonic clock that has run for longer");
             return;
         };
         epochs.known.lock().ended.insert(Epoch(1), long_ago);
