@@ -88,6 +88,21 @@ has_prometheus() {
   done
 }
 
+# SeaweedFS, the S3 server of the tiered storage tests. Debian has no package of it; conda-forge has.
+seaweedfs() {
+  local tools=$cache/tools
+  if command -v weed >/dev/null || [ -x "$tools/usr/bin/weed" ]; then return; fi
+  rm -rf "$tools/seaweedfs"
+  if command -v micromamba >/dev/null &&
+    micromamba create --yes --quiet --prefix "$tools/seaweedfs" --override-channels --channel conda-forge 'seaweedfs>=4.18' >&2; then
+    mkdir -p "$tools/usr/bin"
+    ln -sfn ../../seaweedfs/bin/weed "$tools/usr/bin/weed"
+  else
+    # Tests say what they skip for want of it.
+    printf 'setup.sh: SeaweedFS cannot be installed: put weed or micromamba on PATH\n' >&2
+  fi
+}
+
 # The packages of the browser tests, one folder for each content of the lock file, and a link to it beside the tests.
 browser_tests() {
   local tests=$root/tests/ui modules
@@ -112,9 +127,12 @@ need_commands gcc:gcc g++:g++ ar:binutils flock:util-linux
 case $goal in release | test) release_tools ;; esac
 if [ "$goal" = test ]; then
   need_commands curl:curl shellcheck:shellcheck
+  # Only root can run the tests that need it.
+  command -v ip >/dev/null || install_packages iproute2 || true
   need_component fmt rustfmt
   need_component clippy clippy
   python_environment
   prometheus_tools
+  seaweedfs
   browser_tests
 fi

@@ -15,6 +15,7 @@ pub mod process;
 pub mod protobuf;
 pub mod release;
 pub mod sample;
+pub mod seaweedfs;
 pub mod vtctl;
 pub mod vtgen;
 

@@ -7,11 +7,13 @@ use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanS
 use common::query::Plan;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use tempfile::TempDir;
 use tests::contract_suite::{self, Mode, Store};
+use tests::seaweedfs::SeaweedFs;
 use vtstorage::Engine;
 use vtstorage::bucket::{Bucket, BucketConfig, Question, Run, Writer};
 
-/// An engine whose days are read from a folder, from when it settles until the next write.
+/// An engine whose days are read from a bucket, from when it settles until the next write.
 struct Moved {
     engine: Arc<Engine>,
     bucket: Bucket,
@@ -77,7 +79,24 @@ async fn store() -> Store {
         bucket_url: Some(format!("file://{}", directory.path().display())),
         ..BucketConfig::default()
     };
-    let bucket = Bucket::open(&config, &directory.path().join("indexes"));
+    store_with(&config, directory)
+}
+
+async fn store_on_s3(s3: Arc<SeaweedFs>) -> Store {
+    let directory = tempfile::tempdir().expect("a directory");
+    // Each store of the suite has a prefix of its own.
+    let name = directory.path().file_name().expect("a name").to_string_lossy();
+    let config = BucketConfig {
+        bucket_url: Some(SeaweedFs::url(name.trim_start_matches('.'))),
+        bucket_endpoint: Some(s3.endpoint()),
+        bucket_secrets_dir: Some(s3.secrets_dir()),
+        ..BucketConfig::default()
+    };
+    store_with(&config, directory)
+}
+
+fn store_with(config: &BucketConfig, directory: TempDir) -> Store {
+    let bucket = Bucket::open(config, &directory.path().join("indexes"));
     let moved = Arc::new(Moved {
         engine: engine(&directory.path().join("store"), &[]),
         bucket: bucket.expect("a folder").expect("a URL"),
@@ -98,6 +117,14 @@ mod long {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn days_in_a_bucket_keep_the_contract() {
         contract_suite::run_in(&[Mode::OneBlock], store).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn days_on_a_real_s3_server_keep_the_contract() {
+        let Some(s3) = SeaweedFs::start().map(Arc::new) else {
+            return;
+        };
+        contract_suite::run_in(&[Mode::OneBlock], move || store_on_s3(s3.clone())).await;
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 
 mod long;
 mod on_s3;
+mod on_seaweedfs;
 #[allow(dead_code, reason = "the tests of vtstorage use the rest")]
 #[path = "../../../../vtstorage/src/bucket/tests/server.rs"]
 mod server;
