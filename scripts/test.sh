@@ -5,7 +5,8 @@
 #   test.sh test    all that must hold before a change is published: also whole programs, clusters, charts, packages and the browser
 #   test.sh long    that with longer random runs, and the tests that .config/nextest.toml leaves to it
 #
-# Tests of whole programs, and the scripts tests/e2e/*.sh, find the programs in VT_BIN_DIR.
+# Tests of whole programs, and the scripts tests/e2e/*.sh, find the programs in VT_BIN_DIR. A test that cannot run on this machine
+# appends a line to the file TEST_SKIP_LOG: see scripts/skipped-tests.py.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 shopt -s nullglob
@@ -42,11 +43,17 @@ join() {
 finish() {
   local status=$? group verdict=passed
   for group in "${running[@]}"; do kill -- "-$group" 2>/dev/null || true; done
-  [ "$status" = 0 ] || verdict=FAILED
   printf '\n== What the steps took; some ran at the same time\n'
   cat "$scratch/times"
-  printf '%5d s  in all: %s\n' "$SECONDS" "$verdict"
+  # Without the list, the build has failed and no test has run.
+  if [ -s "$scratch/test-cases.json" ]; then
+    printf '\n== Skipped tests\n'
+    scripts/skipped-tests.py "$TEST_SKIP_LOG" "$scratch/test-cases.json" || status=1
+  fi
+  [ "$status" = 0 ] || verdict=FAILED
+  printf '\n%5d s  in all: %s\n' "$SECONDS" "$verdict"
   rm -rf "$scratch"
+  exit "$status"
 }
 
 # What tests store is gone with them, and databases wait for a disk again and again: memory takes it, where there is plenty (8 GiB).
@@ -59,7 +66,8 @@ make_scratch() {
     scratch=$(mktemp -d)
   fi
   chmod 1777 "$scratch" # as that of the system: PostgreSQL runs under an account of its own
-  touch "$scratch/times"
+  export TEST_SKIP_LOG=$scratch/skipped
+  touch "$scratch/times" "$TEST_SKIP_LOG"
 }
 
 # What needs no compiler.
@@ -71,7 +79,7 @@ quick_checks() {
   step 'lints of Python' ruff check --no-cache --quiet .
   step 'format of Python' ruff format --no-cache --quiet --check .
   step 'types of Python' mypy --cache-dir=/dev/null
-  step 'lints of scripts' shellcheck -x scripts/*.sh scripts/release/*.sh tests/e2e/*.sh
+  step 'lints of scripts' shellcheck -x scripts/*.sh scripts/release/*.sh tests/e2e/*.sh tests/e2e/support/*.sh
   step 'licences of dependencies' cargo deny --locked --log-level error check licenses bans sources
 }
 
@@ -88,6 +96,7 @@ build() {
 
 # run_tests [FLAG…]. More threads than cores, as many tests wait for timers.
 run_tests() {
+  cargo nextest list --binaries-metadata="$scratch/tests.json" --message-format=json "$@" >"$scratch/test-cases.json" || return
   TMPDIR=$scratch cargo nextest run --binaries-metadata="$scratch/tests.json" --test-threads=$((2 * $(nproc) + 2)) "$@"
 }
 

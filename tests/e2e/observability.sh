@@ -5,10 +5,12 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 : "${VT_BIN_DIR:?the folder of the built programs}"
+# shellcheck source=tests/e2e/support/skip.sh
+. support/skip.sh
 
 deploy=../../deploy
 if ! python3 -c 'import pytest, yaml' 2>/dev/null; then
-  printf '\n*** SKIPPED: tests of dashboards and alerts, for want of pytest or PyYAML (PyPI)\n\n' >&2
+  skip 'all tests' 'needs pytest and PyYAML (PyPI)'
   exit 0
 fi
 if command -v promtool >/dev/null; then
@@ -16,17 +18,17 @@ if command -v promtool >/dev/null; then
   promtool test rules "$deploy/alerts/rules_test.yaml"
   promtool check config --syntax-only "$deploy/compose/prometheus.yaml"
 else
-  printf '\n*** SKIPPED: the checks of alert rules, for want of promtool (Debian package prometheus)\n\n' >&2
+  skip 'checks of the alert rules' 'needs promtool (Debian package prometheus)'
 fi
 if command -v otelcol >/dev/null; then
   for config in "$deploy"/otel-collector/*.yaml; do VT_ENDPOINT=localhost:4317 otelcol validate --config="$config"; done
 else
-  printf '\n*** SKIPPED: otelcol validate, for want of otelcol; the form of its configurations is checked\n\n' >&2
+  skip 'otelcol validate' 'needs otelcol'
 fi
 if command -v vmalert >/dev/null; then
   vmalert -dryRun -rule="$deploy/vmalert/rules.yaml" -rule="$deploy/alerts/rules.yaml"
 else
-  printf '\n*** SKIPPED: vmalert -dryRun, for want of vmalert; its rules are evaluated as it does it\n\n' >&2
+  skip 'vmalert -dryRun' 'needs vmalert'
 fi
 python3 "$deploy/grafana/dashboards.py" --check
 

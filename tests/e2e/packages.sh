@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${VT_BIN_DIR:?the folder of the built programs}"
+. tests/e2e/support/skip.sh
 
 built=$VT_BIN_DIR
 . scripts/nodes.sh
@@ -63,7 +64,7 @@ for unit in "$root"/usr/lib/systemd/system/*.service; do
 done
 
 if [ "$(id -u)" != 0 ] || ! command -v dpkg >/dev/null || ! command -v useradd >/dev/null; then
-  printf '\n*** SKIPPED: the installation of the .deb, for want of dpkg, useradd or the rights of root\n\n' >&2
+  skip 'installation, upgrade and removal of the .deb' 'needs root, dpkg and useradd'
 else
   new_root debian
   package --install "$dir"/packages/*.deb
@@ -95,7 +96,7 @@ if command -v systemd-analyze >/dev/null && [ -e /usr/lib/systemd/system/sysinit
   cp -n /usr/lib/systemd/system/*.{target,slice,mount} "$root/usr/lib/systemd/system/"
   expect systemd-analyze verify --man=no --root="$root" "$root"/usr/lib/systemd/system/vt*.service
 else
-  printf '\n*** SKIPPED: the check of the services, for want of systemd\n\n' >&2
+  skip 'check of the systemd units' 'needs systemd'
 fi
 
 if [ "$root" = "$dir/debian" ]; then

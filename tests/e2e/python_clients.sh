@@ -5,6 +5,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 : "${VT_BIN_DIR:?the folder of the built programs}"
+# shellcheck source=tests/e2e/support/skip.sh
+. support/skip.sh
 
 missing=$(python3 - ../requirements.txt <<'PYTHON'
 import re
@@ -22,7 +24,7 @@ for line in open(sys.argv[1], encoding="utf-8"):
 PYTHON
 )
 if [ -n "$missing" ]; then
-  printf '\n*** SKIPPED: tests with Python clients, for want of these packages: %s\n\n' "$missing" >&2
+  skip 'all tests' "needs these Python packages: $missing"
   exit 0
 fi
 
@@ -39,8 +41,8 @@ install_postgres() {
   rm -f "$config"
   return "$installed"
 }
+# Without it, the tests that need it skip themselves.
 have_postgres || install_postgres || true
-have_postgres || printf '\n*** SKIPPED: tests with PostgreSQL, for want of it (Debian package: postgresql)\n\n' >&2
 
 export PYTHONDONTWRITEBYTECODE=1
 scratch=$(mktemp -d)

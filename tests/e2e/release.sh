@@ -4,9 +4,11 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 : "${VT_BIN_DIR:?the folder of the built programs}"
+# shellcheck source=tests/e2e/support/skip.sh
+. support/skip.sh
 
 if ! python3 -c 'import pytest, yaml' 2>/dev/null || ! command -v dpkg-query >/dev/null; then
-  printf '\n*** SKIPPED: tests of a release, for want of pytest, PyYAML (PyPI) or dpkg\n\n' >&2
+  skip 'all tests' 'needs dpkg, pytest and PyYAML (PyPI)'
   exit 0
 fi
 

@@ -1,11 +1,25 @@
 #!/usr/bin/env bash
-# The demonstrations run; that of a cluster only with TEST_LONG, as tests/tests/cluster kills a storage node, too. Needs VT_BIN_DIR.
+# A skipped test fails in CI. The demonstrations run; that of a cluster only with TEST_LONG, as tests/tests/cluster kills a storage node, too. Needs VT_BIN_DIR.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 : "${VT_BIN_DIR:?the folder of the built programs}"
 
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
+
+# report CI REASON: the report on one test that was skipped for that reason.
+report() {
+  : >"$output"
+  TEST_SKIP_LOG=$output bash -c '. tests/e2e/support/skip.sh; skip example "$1"' example.sh "$2"
+  CI=$1 scripts/skipped-tests.py "$output" <(echo '{"rust-suites": {}}')
+}
+report '' 'needs a tool' | grep 'example.sh: example' >/dev/null
+report true 'needs otelcol' >/dev/null
+if report true 'needs a tool' >/dev/null; then
+  echo 'scripts/skipped-tests.py accepts a skip that is not allowed in CI' >&2
+  exit 1
+fi
+
 for demo in demo ${TEST_LONG:+demo-cluster}; do
   if ! DEMO_EXIT=1 timeout --foreground --kill-after=30 900 "scripts/$demo.sh" >"$output" 2>&1; then
     cat "$output" >&2

@@ -23,7 +23,7 @@ impl MemoryGroup {
     pub fn new(bytes: u64) -> Option<Self> {
         let group = Self::below_own(bytes);
         if group.is_none() {
-            println!("SKIPPED: no control groups for memory here (they need root)");
+            common::skip::skip_test("needs root and a memory cgroup that it may subdivide");
         }
         group
     }

@@ -35,7 +35,7 @@ impl HangingDisk {
         let (image, path) = (image.display().to_string(), disk.path().display().to_string());
         let is_mounted = run("mkfs.ext4", &["-q", &image]) && run("mount", &["-o", "loop", &image, &path]);
         if !is_mounted || !disk.can_freeze() {
-            println!("SKIPPED: no disk can be made to hang here (needs root, loop devices, mkfs.ext4 and fsfreeze)");
+            common::skip::skip_test("needs root, loop devices, mkfs.ext4 and fsfreeze");
             return None;
         }
         Some(disk)

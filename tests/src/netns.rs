@@ -30,7 +30,7 @@ impl Network {
         };
         let hub = network.hub();
         if !ip(&["netns", "add", &hub]) {
-            println!("SKIPPED: no network namespaces here (they need root and iproute2)");
+            common::skip::skip_test("needs root and iproute2 for network namespaces");
             return None;
         }
         let must = |args: &[&str]| assert!(ip(args), "ip {}", args.join(" "));

@@ -1,6 +1,5 @@
 //! The programs of an earlier release, for tests that run them beside those of today.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -18,11 +17,7 @@ pub fn programs(commit: &str) -> Option<PathBuf> {
         .output()
         .expect("run scripts/earlier-programs.sh");
     if !built.status.success() {
-        let line = format!("\n*** SKIPPED: tests with the programs of {commit}, for the reason above\n\n");
-        // Past the harness, which hides what a test prints that passes.
-        std::io::stderr()
-            .write_all(line.as_bytes())
-            .expect("the standard error");
+        common::skip::skip_test(&format!("needs the programs of commit {commit}, which cannot be built"));
         return None;
     }
     let folder = String::from_utf8(built.stdout).expect("a path in UTF-8");

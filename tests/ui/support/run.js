@@ -36,7 +36,10 @@ const [server, browser] = await Promise.all([
 const env = { ...process.env, VT_UI_URL: server.url, VT_UI_BROWSER: browser.wsEndpoint() };
 // Pages beside each other would make times meaningless. Else one more than there are cores, as a test waits for timers, too.
 const atOnce = process.env['VT_UI_TIMES'] ? 1 : availableParallelism() + 1;
-const tests = spawn(process.execPath, ['--test', `--test-concurrency=${atOnce}`, ...files], { env, stdio: 'inherit' });
+const reporters = ['spec', new URL('skip_reporter.js', import.meta.url).href];
+const reporting = reporters.flatMap((reporter) => [`--test-reporter=${reporter}`, '--test-reporter-destination=stdout']);
+const flags = ['--test', `--test-concurrency=${atOnce}`, ...reporting];
+const tests = spawn(process.execPath, [...flags, ...files], { env, stdio: 'inherit' });
 const status = await new Promise((resolve) => tests.on('exit', (code) => resolve(code ?? 1)));
 await Promise.all([server.stop(), browser.close()]);
 process.exit(status);

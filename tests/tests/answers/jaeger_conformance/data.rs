@@ -20,10 +20,7 @@ impl DataSet {
     pub fn find() -> Option<Self> {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/conformance/jaeger");
         if !folder.is_dir() {
-            eprintln!(
-                "SKIPPED: Jaeger's conformance cases, because {} is not there",
-                folder.display()
-            );
+            common::skip::skip_test(&format!("needs Jaeger's conformance cases in {}", folder.display()));
             return None;
         }
         let now = SystemTime::now()
