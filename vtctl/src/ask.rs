@@ -52,18 +52,30 @@ enum Effect {
 
 /// The body of the first good answer to `GET path`.
 pub(crate) async fn ask(caller: &Caller, addrs: &[String], path: &str) -> Result<String, AskError> {
-    of_first(caller, addrs, Method::GET, path, "", Effect::Nothing).await
+    of_first(caller, addrs, Method::GET, path, "", Effect::Nothing, PATIENCE).await
 }
 
 /// As [`ask`], of an order that only asks what it would do.
 pub(crate) async fn ask_effect(caller: &Caller, addrs: &[String], path: &str, body: &str) -> Result<String, AskError> {
-    of_first(caller, addrs, Method::POST, path, body, Effect::Nothing).await
+    of_first(caller, addrs, Method::POST, path, body, Effect::Nothing, PATIENCE).await
 }
 
 /// The body of the first good answer to `POST path`. A node that may have done it is the last one: what the order says may mean
 /// something else to another node, and must not be done twice.
 pub(crate) async fn tell(caller: &Caller, addrs: &[String], path: &str, body: &str) -> Result<String, AskError> {
-    of_first(caller, addrs, Method::POST, path, body, Effect::Changes).await
+    of_first(caller, addrs, Method::POST, path, body, Effect::Changes, PATIENCE).await
+}
+
+/// As [`tell`], or as [`ask_effect`] for a dry run, of a request that takes long.
+pub(crate) async fn tell_patiently(
+    caller: &Caller,
+    addrs: &[String],
+    (path, body): (&str, &str),
+    is_dry_run: bool,
+    patience: Duration,
+) -> Result<String, AskError> {
+    let effect = if is_dry_run { Effect::Nothing } else { Effect::Changes };
+    of_first(caller, addrs, Method::POST, path, body, effect, patience).await
 }
 
 /// A node that refuses speaks for all.
@@ -74,10 +86,11 @@ async fn of_first(
     path: &str,
     body: &str,
     effect: Effect,
+    patience: Duration,
 ) -> Result<String, AskError> {
     let mut failed = AskError::NoAddress;
     for addr in addrs {
-        match of(caller, addr, method.clone(), path, body, PATIENCE).await {
+        match of(caller, addr, method.clone(), path, body, patience).await {
             Ok(body) => return Ok(body),
             Err(error @ AskError::Refused { status: 400..500, .. }) => return Err(error),
             Err(error @ AskError::Unanswered { .. }) if effect == Effect::Changes => {

@@ -1,5 +1,6 @@
 //! The commands as they are typed, each with the text of its `--help`. What they come to is a matter of `order`.
 
+use super::bucket::BucketAction;
 use super::connection::ConnectionConfig;
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
@@ -162,6 +163,14 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Option<RepairAction>,
     },
+    /// Show tiered storage, take over a predecessor's folder after a restore, or recover from lost objects
+    ///
+    /// --addr names a storage node or a vtsingle. Without a subcommand, shows the days in the bucket and any errors.
+    #[command(verbatim_doc_comment)]
+    Bucket {
+        #[command(subcommand)]
+        action: Option<BucketAction>,
+    },
     /// List the running queries of the asked program, or end one
     ///
     /// --addr names a vtselect, a vtsingle or a storage node:
@@ -279,13 +288,8 @@ pub(crate) enum RepairAction {
     /// Without --yes, only says what would happen.
     #[command(verbatim_doc_comment)]
     AcceptLoss,
-    /// Get past objects of a day in the bucket that are missing or damaged
-    ///
-    /// Until then, queries that need them fail, and no erasure ends. A day that the disks still have is moved once more.
-    /// Of any other, the spans in these objects are given up. --addr names a storage node or a vtsingle.
-    ///
-    /// Without --yes, only says what would happen.
-    #[command(verbatim_doc_comment)]
+    /// Former name of `vtctl bucket discard`
+    #[command(hide = true)]
     Bucket {
         /// As in the error, such as 2026-03-14
         day: String,

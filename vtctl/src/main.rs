@@ -4,6 +4,7 @@
 
 mod answer;
 mod ask;
+mod bucket;
 mod commands;
 mod connection;
 mod erase;
@@ -111,6 +112,17 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
             };
             return Ok(retaining.run(&asked).await?);
         }
+        Request::Bucket(action) => {
+            let body = bucket::send(caller, addrs, &action, arguments.yes).await?;
+            let effect = serde_json::from_str::<Effect>(&body)?.effect;
+            if !arguments.yes {
+                return Err(Failed::NotSure(effect));
+            }
+            if !arguments.json {
+                return Ok(writeln!(out, "{effect}")?);
+            }
+            body
+        }
         Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted).await?)?,
         Request::Usage(asked) => {
             let body = usage::ask(caller, addrs, &asked).await?;
@@ -150,19 +162,21 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
     print(&body, arguments.json, out)
 }
 
+/// A node's response to an admin request.
+#[derive(serde::Deserialize)]
+struct Effect {
+    effect: String,
+}
+
 /// What an order would do.
 async fn effect(caller: &Caller, addrs: &[String], path: &str, warning: Warning) -> Result<String, Failed> {
-    #[derive(serde::Deserialize)]
-    struct Told {
-        effect: String,
-    }
     let told = ask::ask_effect(caller, addrs, path, &warning.question).await;
     match (told, warning.in_general) {
         // Of an earlier release. It carries out nothing that it does not understand.
         (Err(AskError::Refused { status: 400, text, .. }), Some(in_general)) if text.contains("dry_run") => {
             Ok(in_general)
         }
-        (told, _) => Ok(serde_json::from_str::<Told>(&told?)?.effect),
+        (told, _) => Ok(serde_json::from_str::<Effect>(&told?)?.effect),
     }
 }
 

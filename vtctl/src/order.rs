@@ -1,5 +1,6 @@
 //! What a command comes to: a question, or an order with what it will do. Pure.
 
+use super::bucket::BucketAction;
 use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, TransferAction};
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
@@ -26,6 +27,8 @@ pub(crate) enum Request {
         /// As of an [`Order`]
         warning: Option<String>,
     },
+    /// To a storage node or a vtsingle, which may take minutes
+    Bucket(BucketAction),
     /// Reads spans at most
     Mask(MaskAction),
     /// To a vtselect or a vtsingle, in several steps
@@ -101,6 +104,8 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Drain { node } => drain(node),
         Command::Remove { node } => remove(node),
         Command::Repair { node, action } => repair(action.as_ref(), node.as_deref().unwrap_or_default()),
+        Command::Bucket { action: None } => Request::Question("/cluster/bucket"),
+        Command::Bucket { action: Some(action) } => Request::Bucket(action.clone()),
         Command::Queries { action } => match action {
             None => Request::Question("/internal/queries"),
             Some(QueryAction::End { id }) => at_once("/internal/queries/end", json!({ "id": id }).to_string()),

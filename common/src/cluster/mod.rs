@@ -59,6 +59,9 @@ pub use state::level::Level;
 pub use state::member::{Mark, Member, MemberState, NewMember};
 pub use state::members_key::{AgreedKey, MembersKey};
 pub use state::part::Part;
+pub use state::predecessor::{
+    Adoption, MergedPartition, Ownership, PartitionVersion, Predecessor, RecoveryChange, Sampling,
+};
 pub use state::refused::Refused;
 pub use state::settings::{GivenFlags, Settings, SettingsOfFlags, TakenFromFlags};
 pub use state::tenants::{

@@ -115,7 +115,7 @@ bucket:
   # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/bucket-stores.md). Default: the identity of the pod, which
   # `serviceAccount.annotations` give it
   secretName: ""
-  # -- Folder in the bucket that a lost installation wrote. Its days are read, and never changed
+  # -- Folder in the bucket that a lost installation wrote. Its days are read, and not changed before `vtctl bucket take-over`
   adopt: ""
 
 # -- Further objects to install, as templates

@@ -175,7 +175,7 @@ impl<W: Write> Erasing<'_, W> {
             "Order {number} is given. It goes on if you stop here: `vtctl erase show {number}`."
         ));
         let (mut told, mut heard) = (Vec::new(), Instant::now());
-        while !record.is_done() {
+        while !record.is_done() && !record.needs_takeover() {
             let lines: Vec<String> = record.nodes.iter().map(|node| format!("  {node}")).collect();
             lines
                 .iter()

@@ -54,6 +54,8 @@ pub(super) struct Node {
     blocks_done: u64,
     blocks: u64,
     pub(super) error: Option<String>,
+    #[serde(default)]
+    needs_takeover: bool,
 }
 
 #[derive(Deserialize)]
@@ -122,6 +124,12 @@ impl Record {
         self.state == "done"
     }
 
+    /// True if all nodes that answer have done what they can, and wait for an operator.
+    pub(super) fn needs_takeover(&self) -> bool {
+        let mut erasing = self.nodes.iter().filter(|node| node.state == "erasing").peekable();
+        erasing.peek().is_some() && erasing.all(|node| node.needs_takeover)
+    }
+
     /// In one line.
     pub(super) fn summary(&self) -> String {
         let by = self
@@ -138,6 +146,7 @@ impl Record {
         let away: Vec<&str> = away.map(|node| node.node.as_str()).collect();
         let state = match self.doors.as_str() {
             "closed" if self.is_done() && !away.is_empty() => format!("done, but for {}", away.join(", ")),
+            "closed" if self.needs_takeover() => "incomplete until `vtctl bucket take-over`".to_owned(),
             "closed" => self.state.clone(),
             ended => format!("done, {ended}"),
         };

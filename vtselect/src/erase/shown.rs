@@ -79,6 +79,8 @@ struct NodeProgress {
     blocks_done: u64,
     blocks: u64,
     error: Option<String>,
+    /// It does not end before `vtctl bucket take-over`
+    needs_takeover: bool,
 }
 
 impl Numbers {
@@ -185,6 +187,7 @@ impl NodeProgress {
             blocks_done: progress.blocks.0,
             blocks: progress.blocks.1,
             error: progress.trouble,
+            needs_takeover: progress.needs_takeover,
         }
     }
 }

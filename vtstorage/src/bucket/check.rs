@@ -53,7 +53,12 @@ impl Work {
     }
 
     /// Calls `each` with all rows of an object.
-    fn read_back(&self, day: u32, entry: &ObjectEntry, mut each: impl FnMut(&SpanBatch)) -> Result<(), BucketError> {
+    pub(super) fn read_back(
+        &self,
+        day: u32,
+        entry: &ObjectEntry,
+        mut each: impl FnMut(&SpanBatch),
+    ) -> Result<(), BucketError> {
         for block in self.object(entry)?.blocks {
             self.go_on()?;
             let is_indexed = |hash: u64| block.trace_keys().binary_search(&key_of(hash)).is_ok();

@@ -1,6 +1,10 @@
 //! Requests to the bucket: each has a deadline, and is counted. They run on threads of their own that can wait, since TLS and
 //! checksums of a scan would hold up the node's other connections.
 
+mod conditional;
+
+pub use conditional::VersionedObject;
+
 use super::address::Address;
 use super::config::BucketConfig;
 use super::error::BucketError;

@@ -1,5 +1,5 @@
 //! Manifests and indexes on this node's disk, so that a query asks the bucket for blocks alone. Each run has a folder: its manifest,
-//! and a file for the index of each object. They are only copies, so nothing is synced: one that is damaged is deleted, and the
+//! and a file for the index of each object if the node has some of its slots. They are only copies, so nothing is synced: one that is damaged is deleted, and the
 //! bucket is asked.
 
 use super::client::Client;
@@ -87,8 +87,9 @@ impl RunCopy {
         self.0.join(number.to_string())
     }
 
-    /// Fetches what it lacks. Gives the bytes of all its indexes. On a thread of the client, as it blocks for a short time.
-    pub(super) async fn complete(&self, client: &Client, run: &Run) -> Result<u64, BucketError> {
+    /// Fetches the manifest if it lacks that, and fetches or deletes the indexes. Gives the bytes of those that it keeps. On a thread of
+    /// the client, as it blocks for a short time.
+    pub(super) async fn complete(&self, client: &Client, run: &Run, with_indexes: bool) -> Result<u64, BucketError> {
         let manifest = match self.manifest(run) {
             Some(manifest) => manifest,
             None => {
@@ -98,6 +99,12 @@ impl RunCopy {
                 manifest
             }
         };
+        if !with_indexes {
+            for path in (0..manifest.objects.len()).map(|number| self.index(number)) {
+                unless_gone(fs::remove_file(&path)).map_err(|error| failed(&path, &error))?;
+            }
+            return Ok(0);
+        }
         for (number, object) in manifest.objects.iter().enumerate() {
             if !self.has(number) {
                 store(&self.index(number), &client.piece(&object.name, object.index).await?)?;

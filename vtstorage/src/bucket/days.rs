@@ -2,12 +2,11 @@
 //! list a folder.
 
 use super::Bucket;
-use super::client::AT_ONCE;
+use super::client::{AT_ONCE, VersionedObject};
 use super::error::BucketError;
 use super::format::{Run, day_from_bytes, day_to_bytes};
 use super::paths::{self, Writer};
 use bytes::Bytes;
-use common::cluster::SlotSet;
 use common::date::Date;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeSet;
@@ -77,44 +76,38 @@ impl Bucket {
         self.client.folders("").await
     }
 
-    /// The runs that an owner has settled last, with their slots, by day.
+    /// The runs that an owner has recorded last for a day; `None` if the day was never more than an attempt.
     ///
     /// # Errors
-    /// When the bucket fails, or a record or a manifest is damaged.
-    pub async fn adopt(&self, owner: &str) -> Result<Vec<(Run, SlotSet)>, BucketError> {
-        let mut all = Vec::new();
-        for day in self.days(owner).await? {
-            let listed = self.client.objects(&paths::folder(owner, day)?).await?;
-            let parsed = listed.iter().filter_map(|name| Some((paths::parse(name)?, name)));
-            // Without a record, the day was never more than an attempt.
-            let Some((_, record)) = parsed.filter(|((_, kind), _)| *kind == paths::DAY).max() else {
-                continue;
-            };
-            for run in day_from_bytes(record, &self.client.get(record, 0).await?)? {
-                let slots = self.client.manifest(&run).await?.slots;
-                all.push((run, slots));
-            }
-        }
-        Ok(all)
+    /// When the bucket fails, or the record is damaged.
+    pub async fn recorded_runs(&self, owner: &str, day: u32) -> Result<Option<Vec<Run>>, BucketError> {
+        let listed = self.client.objects(&paths::folder(owner, day)?).await?;
+        let parsed = listed.iter().filter_map(|name| Some((paths::parse(name)?, name)));
+        let Some((_, record)) = parsed.filter(|((_, kind), _)| *kind == paths::DAY).max() else {
+            return Ok(None);
+        };
+        day_from_bytes(record, &self.client.get(record, 0).await?).map(Some)
     }
 
-    /// Stores a few bytes under a name of the caller's, in the place of those that it had.
+    /// Reads a small object with a name of the caller's.
     ///
     /// # Errors
     /// When the bucket fails.
-    pub async fn put_note(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
-        self.client.put(name, bytes).await
+    pub async fn get_versioned(&self, name: &str) -> Result<Option<VersionedObject>, BucketError> {
+        self.client.get_versioned(name).await
     }
 
-    /// What [`Self::put_note`] has stored, if anything.
+    /// Writes such an object if it is still `expected`, or still absent. Returns false if it is not.
     ///
     /// # Errors
     /// When the bucket fails.
-    pub async fn note(&self, name: &str) -> Result<Option<Bytes>, BucketError> {
-        match self.client.get(name, 0).await {
-            Err(BucketError::Missing(_)) => Ok(None),
-            outcome => outcome.map(Some),
-        }
+    pub async fn put_if_unchanged(
+        &self,
+        name: &str,
+        bytes: Bytes,
+        expected: Option<&VersionedObject>,
+    ) -> Result<bool, BucketError> {
+        self.client.put_if_unchanged(name, bytes, expected).await
     }
 
     /// The names of all that the runs of a day consist of.

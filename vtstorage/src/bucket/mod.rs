@@ -14,6 +14,7 @@
 //! | `read` | Queries, their caches and their limit |
 //! | `write`, `rewrite`, `check` | Making runs of a store's day and of other runs; reading them back |
 //! | `thin`, `salvage` | Runs with the spans that keep rules leave, and with the objects that are not lost |
+//! | `merge` | Comparing two versions of a partition, after a restore |
 //! | `days` | Which runs a day consists of; deleting |
 
 mod address;
@@ -26,6 +27,7 @@ mod copies;
 mod days;
 mod error;
 mod format;
+mod merge;
 mod pace;
 mod paths;
 mod read;
@@ -36,12 +38,14 @@ mod tests;
 mod thin;
 mod write;
 
+pub use client::VersionedObject;
 pub use config::BucketConfig;
 pub use error::BucketError;
 pub use format::Run;
 pub use paths::Writer;
 pub use read::Question;
 pub use rewrite::Removal;
+pub use salvage::RunLoss;
 
 use client::Client;
 use common::ids::Epoch;

@@ -33,6 +33,11 @@ pub(super) fn random() -> u64 {
     RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
+/// The owner in the name of an object.
+pub(super) fn owner_of(name: &str) -> &str {
+    name.split_once('/').map_or(name, |(owner, _)| owner)
+}
+
 /// The folder of an owner's day.
 pub(super) fn folder(owner: &str, day: u32) -> Result<String, BucketError> {
     Ok(format!("{}/{}", checked(owner)?, Date(day)))

@@ -11,6 +11,7 @@ use crate::engine::block::{Block, BlockOptions, EncodedBlock, encode_without};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use crate::engine::store::Sifted;
+use crate::leaf::identity_hashes;
 use common::erasure::{Doors, ErasureList};
 use common::ids::TenantId;
 use common::otlp::encode::protobuf;
@@ -26,6 +27,8 @@ pub struct Removal {
     pub lists: Vec<Arc<ErasureList>>,
     /// With all their spans
     pub tenants: Vec<TenantId>,
+    /// Identity hashes of single spans, ascending
+    pub spans: Vec<u64>,
 }
 
 impl Bucket {
@@ -80,6 +83,7 @@ struct Sieve {
     /// What indexes have of the listed traces, ascending
     keys: Vec<u64>,
     tenants: Vec<TenantId>,
+    spans: Vec<u64>,
 }
 
 impl Sieve {
@@ -92,6 +96,7 @@ impl Sieve {
             doors: Doors::of(&removal.lists),
             keys,
             tenants: removal.tenants,
+            spans: removal.spans,
         }
     }
 
@@ -126,6 +131,9 @@ impl Sieve {
 
     /// The numbers of the blocks that may have something that has to go.
     fn suspects(&self, work: &Work, entry: &ObjectEntry) -> Result<BTreeSet<usize>, BucketError> {
+        if !self.spans.is_empty() {
+            return Ok((0..entry.blocks.len()).collect());
+        }
         let blocks = entry.blocks.iter().enumerate();
         let of_tenants = blocks.filter(|(_, block)| self.tenants.iter().any(|tenant| block.has(*tenant)));
         let mut suspects: BTreeSet<usize> = of_tenants.map(|(number, _)| number).collect();
@@ -147,6 +155,13 @@ impl Sieve {
             is_changed |= !sifted.is_empty();
             let mut leaving = RowSet::empty(batch.rows.len() as u32);
             sifted.iter().for_each(|(row, _)| leaving.insert(*row as u32));
+            if !self.spans.is_empty() {
+                let hashes = (0..).zip(identity_hashes(&batch));
+                for (row, _) in hashes.filter(|(_, hash)| self.spans.binary_search(hash).is_ok()) {
+                    leaving.insert(row);
+                    is_changed = true;
+                }
+            }
             let changed: Vec<_> = sifted.iter().filter_map(|(_, span)| span.as_ref()).collect();
             for spans in changed.chunks(AT_A_TIME) {
                 let otlp = protobuf(spans.iter().copied());

@@ -34,7 +34,7 @@ mod weights;
 use crate::engine::store::Engine;
 
 pub use copies::{DaySpans, EditionOrder, Exports, Stored};
-pub(crate) use copies::{Digests, Traces, thinned_rows, traces_in};
+pub(crate) use copies::{Digests, Traces, identity_hashes, thinned_rows, traces_in};
 pub(crate) use older::OlderDays;
 pub use query::{Damage, TraceIndex};
 

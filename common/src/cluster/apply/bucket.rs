@@ -6,13 +6,14 @@
 use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::Refused;
 use crate::cluster::{
-    BucketChange, BucketDays, BucketHome, BucketJob, BucketTask, ClusterState, Copied, DayOrigin, Keeping, MovedDay,
-    Moving, NodeId, Slot, SlotSet,
+    BucketChange, BucketDays, BucketHome, BucketJob, BucketTask, ClusterState, Copied, DayOrigin, Keeping, MemberState,
+    MovedDay, Moving, NodeId, Predecessor, Slot, SlotSet,
 };
 use crate::date::Date;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+mod recovery;
 #[cfg(test)]
 mod tests;
 mod thinning;
@@ -59,8 +60,18 @@ pub(super) fn change(state: &mut ClusterState, change: &BucketChange) -> Result<
     Ok(when(changed, Event::BucketChanged))
 }
 
-/// Gives up the move after a command that may have changed what a node holds of its day.
+/// Gives up the move after a command that may have changed what a node holds of its day, and stops waiting for members that are back
+/// or removed.
 pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
+    if !state.bucket.left_behind.is_empty() {
+        let members = &state.members;
+        let is_missing = |id: &NodeId| {
+            members
+                .get(id)
+                .is_some_and(|member| member.state != MemberState::Active)
+        };
+        Arc::make_mut(&mut state.bucket).left_behind.retain(is_missing);
+    }
     // Closing days begins an epoch, but moves nothing. It happens each midnight, and a move may take longer than a day.
     let closes = events.first() == Some(&Event::KeepingChanged);
     if state.bucket.moving().is_some() && !closes && events.iter().any(Event::may_change_holdings) {
@@ -120,6 +131,7 @@ impl BucketDays {
                 next.to_repair = next.to_repair.split_off(&facts.first_day);
             }
             BucketChange::Inherit { days, store } => next.inherit(days, store)?,
+            BucketChange::Recover(change) => next.recover(change, facts)?,
         }
         let changed = next != *self;
         *self = next;
@@ -223,7 +235,13 @@ impl BucketDays {
     }
 
     fn show(&mut self, moving: &Moving, facts: &BucketFacts) {
-        if !moving.runs.is_empty() {
+        // Only when a day is moved a second time. The merged partition has the spans of the disks, and more.
+        let is_merged = |known: &MovedDay| {
+            let has_adopted =
+                |predecessor: &Predecessor| predecessor.is_writable() || predecessor.adopted.contains_key(&moving.day);
+            matches!(&known.origin, DayOrigin::Adopted(folder) if self.predecessors.get(folder).is_some_and(has_adopted))
+        };
+        if !moving.runs.is_empty() && !self.days.get(&moving.day).is_some_and(is_merged) {
             let moved = MovedDay::new(moving.runs.clone(), DayOrigin::Own);
             self.days.insert(moving.day, moved);
         }
@@ -325,6 +343,9 @@ impl BucketDays {
             job: None,
             ..own.clone()
         };
+        for predecessor in self.predecessors.values_mut() {
+            predecessor.erased = 0;
+        }
         Ok(())
     }
 }

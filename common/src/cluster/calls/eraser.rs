@@ -32,6 +32,9 @@ pub struct ErasureProgress {
     pub trouble: Option<String>,
     /// When it became clean, in milliseconds since 1970
     pub clean_at: Option<u64>,
+    /// True if it cannot go on until an operator takes over a folder in the bucket
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_takeover: bool,
 }
 
 /// What a node knows of all orders.

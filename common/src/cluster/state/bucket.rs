@@ -7,7 +7,9 @@
 //! A day that has moved whole is thinned in the bucket once it is due. It then has two editions for a while, as one on the disks has, and
 //! the same record in [`Keeping`] says which of them is shown.
 
-use crate::cluster::{BinTime, KeepRules, Keeping, NodeId, SlotDigest, SlotSet, ThinStage, ThinnedDay};
+use crate::cluster::{
+    BinTime, KeepRules, Keeping, Level, NodeId, Predecessor, RecoveryChange, SlotDigest, SlotSet, ThinStage, ThinnedDay,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,9 +42,16 @@ pub struct BucketDays {
     pub differing: SlotSet,
     /// Days that an operator has allowed to do without the objects that are lost
     pub to_repair: BTreeSet<u32>,
+    /// Folders of other stores that this one reads, by name
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub predecessors: BTreeMap<String, Predecessor>,
+    /// Members that a forced recovery has left behind, and that are neither back nor removed. They may only be cut off, and go on with
+    /// the same folder: so this side changes nothing in the bucket
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_behind: BTreeSet<NodeId>,
 }
 
-/// Where a store writes. It deletes nowhere else.
+/// Where a store writes. It deletes there, and in the folders that it has taken over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BucketHome {
     pub url: String,
@@ -53,7 +62,8 @@ pub struct BucketHome {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MovedDay {
-    /// No two have a slot in common. Where there are two editions, these are the whole one
+    /// No two have a span in common, nor a slot unless the day was merged with a predecessor's. Where there are two editions, these
+    /// are the whole one
     pub runs: Vec<MovedRun>,
     /// The thinned edition, for as long as the whole one is there, too
     pub thinned: Option<Vec<MovedRun>>,
@@ -66,7 +76,7 @@ pub enum DayOrigin {
     Own,
     /// Of the store that this one is a copy of
     Inherited(String),
-    /// Of a store that an operator has named
+    /// Merged from a predecessor's folder: the disks do not have all of it
     Adopted(String),
 }
 
@@ -159,7 +169,7 @@ pub enum BucketChange {
     GiveUp { generation: u64, why: Option<String> },
     /// Also while another job runs: erasing goes first
     BeginRewrite { generation: u64, token: u64 },
-    /// A day was written anew, or is adopted
+    /// A day was written anew. Earlier releases also adopt days with it
     Put { generation: u64, day: u32, moved: MovedDay },
     /// No day has anything of the erasures that there were when it began
     EndRewrite { generation: u64 },
@@ -181,9 +191,22 @@ pub enum BucketChange {
     Forget,
     /// A store that was alone has become the first node of the cluster, with these days
     Inherit { days: Box<BucketDays>, store: String },
+    /// After a restore, or after objects were lost
+    Recover(RecoveryChange),
 }
 
-/// What a node says of the bucket. All but `trouble` is the same on all nodes.
+impl BucketChange {
+    /// As [`crate::cluster::Command::level`].
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Recover(_) => Level::RECOVERY,
+            Self::Inherit { days, .. } if !days.predecessors.is_empty() => Level::RECOVERY,
+            _ => Level::BUCKET,
+        }
+    }
+}
+
+/// What a node says of the bucket. All but `trouble` and `warnings` is the same on all nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct BucketReport {
     pub url: String,
@@ -202,6 +225,9 @@ pub struct BucketReport {
     pub waiting: u32,
     /// What fails, or what a day that is old enough waits for
     pub trouble: Option<String>,
+    /// Conditions that are no failure, and that an operator should know of
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -238,14 +264,14 @@ impl MovedDay {
         self.thinned.as_ref().filter(|_| is_thinned).unwrap_or(&self.runs)
     }
 
-    pub fn size(&self, record: Option<&ThinnedDay>) -> MovedSize {
+    pub fn size(&self, record: Option<&ThinnedDay>, is_foreign: bool) -> MovedSize {
         let shown = self.shown(record);
         let bytes = shown.iter().map(|run| run.bytes).sum();
         MovedSize {
             spans: shown.iter().map(|run| run.spans).sum(),
             bytes,
             hidden_bytes: self.all_runs().map(|run| run.bytes).sum::<u64>() - bytes,
-            is_foreign: self.origin != DayOrigin::Own,
+            is_foreign,
         }
     }
 
@@ -281,7 +307,7 @@ impl BucketDays {
         let before = self.on_disks_from.min(self.moved_before.saturating_sub(1));
         let is_whole = |day: &u32| keeping.days.get(day).is_none_or(|of| of.stage == ThinStage::Again);
         let old = self.days.range(..before.min(keeping.due_before(today)));
-        let own = old.filter(|(_, of)| of.origin == DayOrigin::Own && !of.runs.is_empty());
+        let own = old.filter(|(_, moved)| !self.is_foreign(moved) && !moved.runs.is_empty());
         own.map(|(day, _)| *day).filter(is_whole)
     }
 
@@ -310,18 +336,8 @@ impl BucketDays {
         (self.days.is_empty() || self.erased >= erasure) && self.job.as_ref().is_none_or(|job| job.erasure >= erasure)
     }
 
-    /// The folders of other stores in which objects of these days lie.
-    pub fn foreign_folders(&self, days: &BTreeSet<u32>) -> BTreeSet<&str> {
-        let origins = days.iter().filter_map(|day| self.days.get(day)).map(|of| &of.origin);
-        let folders = origins.filter_map(|origin| match origin {
-            DayOrigin::Own => None,
-            DayOrigin::Inherited(folder) | DayOrigin::Adopted(folder) => Some(folder.as_str()),
-        });
-        folders.collect()
-    }
-
-    /// Whether a day of another store's folder may take its place here: this store has nothing of it but from that folder.
-    pub fn may_adopt(&self, day: u32, folder: &str) -> bool {
+    /// Whether [`BucketChange::Put`] may adopt a day: this store has nothing of it but from that folder.
+    pub(crate) fn may_adopt(&self, day: u32, folder: &str) -> bool {
         let is_from_there = |known: &MovedDay| matches!(&known.origin, DayOrigin::Inherited(from) if from == folder);
         day < self.moved_before && self.days.get(&day).is_none_or(is_from_there)
     }

@@ -215,7 +215,7 @@ impl Command {
             Self::Erase(_) => Level::ERASURE,
             Self::Tenant(_) => Level::TENANTS,
             Self::Keep(_) => Level::KEEPING,
-            Self::Bucket(_) => Level::BUCKET,
+            Self::Bucket(change) => change.level(),
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

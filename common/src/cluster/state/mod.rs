@@ -13,6 +13,7 @@ pub(super) mod level;
 pub(super) mod member;
 pub(super) mod members_key;
 pub(super) mod part;
+pub(super) mod predecessor;
 pub(super) mod refused;
 pub(super) mod settings;
 pub(super) mod tenants;

@@ -1,8 +1,8 @@
 //! Manifests, which say what a run consists of, and records, which say that of a day.
 
 use super::{FORMAT, Piece};
-use crate::bucket::EPOCH;
 use crate::bucket::error::BucketError;
+use crate::bucket::{EPOCH, paths};
 use crate::engine::block::BlockSummary;
 use crate::engine::error::StorageError;
 use common::cluster::SlotSet;
@@ -27,6 +27,13 @@ pub struct Run {
     pub spans: u64,
     /// Of its objects
     pub bytes: u64,
+}
+
+impl Run {
+    /// The store's folder in which its manifest lies.
+    pub fn folder(&self) -> &str {
+        paths::owner_of(&self.manifest)
+    }
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ pub use manifest::Run;
 pub(super) use chunks::chunk_of;
 pub(super) use manifest::{BlockEntry, Manifest, ObjectEntry, day_from_bytes, day_to_bytes};
 pub(super) use names::Names;
-pub(super) use object::{Object, ObjectWriter};
+pub(super) use object::{Object, ObjectWriter, open_block};
 pub(super) use streams::Streams;
 pub(super) use traces::{blocks_in, entries_of, key_of};
 

@@ -38,6 +38,21 @@ fn held(day: u32, header: BlockHeader, streams: Streams, chunks: &Bytes) -> Resu
     })
 }
 
+/// A block from its three pieces.
+pub(in crate::bucket) fn open_block(
+    day: u32,
+    header: &[u8],
+    streams: &[u8],
+    chunks: &Bytes,
+) -> Result<Block, StorageError> {
+    held(
+        day,
+        BlockHeader::from_bytes(header)?,
+        Streams::from_bytes(streams)?,
+        chunks,
+    )
+}
+
 /// In the order of its header. The spans of one tenant may be a hundred times as large as those of another.
 fn bytes_by_tenant(block: &Block) -> Result<Vec<u64>, StorageError> {
     let mut bytes = vec![0.0; block.header.tenants.len()];
@@ -147,11 +162,7 @@ impl ObjectWriter {
 
 impl PackedBlock {
     pub(in crate::bucket) fn open(&self, day: u32) -> Result<Block, StorageError> {
-        let (header, streams) = (
-            BlockHeader::from_bytes(&self.header)?,
-            Streams::from_bytes(&self.streams)?,
-        );
-        held(day, header, streams, &self.chunks)
+        open_block(day, &self.header, &self.streams, &self.chunks)
     }
 
     /// What the index has of its traces, ascending.

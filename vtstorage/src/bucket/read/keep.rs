@@ -12,7 +12,7 @@ use common::contract::CostMeter;
 use common::ids::TenantId;
 use futures::stream::{self, StreamExt as _};
 use metrics::{describe_gauge, gauge};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 impl Bucket {
@@ -31,8 +31,8 @@ impl Bucket {
         self.client.blocking(move || copies.remove_all_but(&runs)).await?
     }
 
-    /// As [`Self::forget_all_but`] for `all`. Then it has the disk hold the indexes of `own` and of no others. Queries of other runs
-    /// take two more requests for each.
+    /// As [`Self::forget_all_but`] for `all`. Then it has the disk hold the manifests of all, from which any node can restore a lost
+    /// one, and the indexes of `own`. Queries of other runs take one more request for each.
     ///
     /// # Errors
     /// When the disk or the bucket fails. What can be fetched is fetched all the same.
@@ -47,18 +47,20 @@ impl Bucket {
         );
         self.forget_all_but(all).await?;
         gauge!("vt_bucket_cache_bytes").set(self.reader.caches().bytes() as f64);
-        let (copies, runs) = (self.copies.clone(), own.to_vec());
-        let make_room = move || copies.remove_all_but(&runs).and_then(|()| copies.make_room_for(&runs));
+        let (copies, runs) = (self.copies.clone(), all.to_vec());
+        let make_room = move || copies.make_room_for(&runs);
         self.client.blocking(make_room).await??;
-        let fetches: Vec<_> = own.iter().map(|run| self.clone().copy(run.clone())).collect();
+        let own: HashSet<&str> = own.iter().map(|run| run.manifest.as_str()).collect();
+        let fetch = |run: &Run| self.clone().copy(run.clone(), own.contains(run.manifest.as_str()));
+        let fetches: Vec<_> = all.iter().map(fetch).collect();
         let outcomes: Vec<_> = stream::iter(fetches).buffer_unordered(AT_ONCE).boxed().collect().await;
         gauge!("vt_bucket_index_bytes").set(outcomes.iter().flatten().sum::<u64>() as f64);
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
     }
 
-    async fn copy(self, run: Run) -> Result<u64, BucketError> {
+    async fn copy(self, run: Run, with_indexes: bool) -> Result<u64, BucketError> {
         let (client, copy) = (self.client.clone(), self.copies.of(&run));
-        let fetch = async move { copy.complete(&client, &run).await };
+        let fetch = async move { copy.complete(&client, &run, with_indexes).await };
         let fetched = self.client.threads().spawn(fetch).await;
         fetched.map_err(|_| StorageError::Closed)?
     }

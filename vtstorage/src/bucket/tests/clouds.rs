@@ -112,11 +112,11 @@ async fn ninety_days_take_few_requests() {
     );
     assert!(cloud.requests() <= 50);
 
-    // A node without copies of the indexes gives the same answer, by a manifest and an index of each day.
+    // A node without copies of the indexes gives the same answer, by an index of each day.
     let bucket = cloud.open(&[]);
     bucket.keep(&runs, &[]).await.unwrap();
     cloud.requests();
-    for (trace, requests) in [(450, 2 * 90 + 1), (460, 1)] {
+    for (trace, requests) in [(450, 90 + 1), (460, 1)] {
         assert_eq!(world.count(&bucket, &runs, by_id(trace)).await.unwrap(), 4);
         assert_eq!(cloud.requests(), requests);
     }
@@ -208,8 +208,8 @@ async fn days_in_s3_are_settled_adopted_and_deleted_under_the_prefix() {
     assert_eq!(bucket.settle(&writer(1), TODAY, &runs[..1], &[]).await.unwrap(), 2);
     assert_eq!(bucket.owners().await.unwrap(), [OWNER]);
     assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY - 1, TODAY]);
-    assert_eq!(bucket.adopt(OWNER).await.unwrap()[0].0, runs[0]);
-    assert_eq!(bucket.note("note").await.unwrap(), None);
+    assert_eq!(bucket.recorded_runs(OWNER, TODAY).await.unwrap().unwrap(), runs[..1]);
+    assert!(bucket.get_versioned("marker").await.unwrap().is_none());
     bucket.delete_day(&writer(9), TODAY).await.unwrap();
     let served = cloud.server.lock();
     let manifest = format!("of/vt/{}", runs[1].manifest);

@@ -1,7 +1,6 @@
 //! What is deleted, and what never is.
 
 use super::*;
-use common::cluster::SlotSet;
 
 #[tokio::test]
 async fn settling_deletes_earlier_attempts_and_nothing_else() {
@@ -18,19 +17,19 @@ async fn settling_deletes_earlier_attempts_and_nothing_else() {
     for file in [&killed, &foreign] {
         std::fs::write(file, "text").unwrap();
     }
-    assert!(bucket.adopt(OWNER).await.unwrap().is_empty(), "attempts are no day");
+    let recorded = async || bucket.recorded_runs(OWNER, TODAY).await.unwrap();
+    assert_eq!(recorded().await, None, "attempts are no day");
 
     assert_eq!(bucket.settle(&writer(2), TODAY, &settled, &[]).await.unwrap(), 2);
     assert_eq!(bucket.settle(&writer(2), TODAY, &settled, &[]).await.unwrap(), 0);
     assert!(!killed.exists() && foreign.exists());
-    let all = SlotSet::all(SLOTS);
-    assert_eq!(bucket.adopt(OWNER).await.unwrap(), [(settled[0].clone(), all.clone())]);
+    assert_eq!(recorded().await.unwrap(), settled);
 
     assert_eq!(bucket.settle(&writer(3), TODAY, &later, &[]).await.unwrap(), 3);
     // Who has not heard of that finds its run gone, and deletes nothing.
     let stale = bucket.settle(&writer(3), TODAY, &settled, &[]).await;
     assert!(matches!(stale, Err(BucketError::Missing(_))));
-    assert_eq!(bucket.adopt(OWNER).await.unwrap(), [(later[0].clone(), all)]);
+    assert_eq!(recorded().await.unwrap(), later);
     // Nor does who takes the day for gone by an older state.
     bucket.delete_day(&writer(2), TODAY).await.unwrap();
     assert_eq!(bucket.days(OWNER).await.unwrap(), [TODAY]);

@@ -106,7 +106,7 @@ async fn damaged_copies_on_the_disk_are_fetched_anew() {
     bucket.keep(&runs, &runs).await.unwrap();
     assert_eq!(read(), sound);
     bucket.keep(&runs, &[]).await.unwrap();
-    assert!(read().is_empty());
+    assert_eq!(read().len(), 1, "the manifest stays");
 }
 
 #[tokio::test]
@@ -124,7 +124,7 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
     assert_eq!(before, named(&["secret", "shop"]));
     let erasing = |trace| Removal {
         lists: vec![ErasureList::of_traces(TenantId(0), [trace_id(trace)]).into()],
-        tenants: Vec::new(),
+        ..Removal::default()
     };
     for absent in [11, 999] {
         assert_eq!(
@@ -158,8 +158,8 @@ async fn what_is_erased_leaves_objects_names_and_copies() {
     );
 
     let without_tenant = Removal {
-        lists: Vec::new(),
         tenants: vec![TenantId(0)],
+        ..Removal::default()
     };
     let rest = bucket
         .rewrite(&new[0], &without_tenant, &writer(3))
@@ -230,7 +230,7 @@ async fn only_the_objects_that_an_erasure_touches_are_replaced() {
     let old = run_of_objects(&bucket, 2, 3, 400).await;
     let removal = Removal {
         lists: vec![ErasureList::of_traces(TenantId(0), [trace_id(2_000)]).into()],
-        tenants: Vec::new(),
+        ..Removal::default()
     };
     let new = [bucket.rewrite(&old, &removal, &writer(2)).await.unwrap().unwrap()];
     let before = bucket.client.manifest(&old).await.unwrap().objects;
@@ -263,7 +263,7 @@ async fn an_attribute_is_erased_and_its_spans_stay() {
     }
     let removal = Removal {
         lists: vec![list.into()],
-        tenants: Vec::new(),
+        ..Removal::default()
     };
     let new = [bucket.rewrite(&old[0], &removal, &writer(2)).await.unwrap().unwrap()];
     assert_eq!(world.count(&bucket, &new, all_spans()).await.unwrap(), 8);
@@ -302,13 +302,7 @@ async fn a_day_of_format_1_is_read_and_its_records_are_written_the_same() {
             assert_eq!(day_to_bytes(&day_from_bytes(name, &bytes).unwrap()).unwrap(), bytes);
         }
     }
-    let runs: Vec<Run> = bucket
-        .adopt(OWNER)
-        .await
-        .unwrap()
-        .into_iter()
-        .map(|(run, _)| run)
-        .collect();
+    let runs = bucket.recorded_runs(OWNER, TODAY).await.unwrap().unwrap();
     let stored = std::fs::read(world.path("bucket").join(&runs[0].manifest)).unwrap();
     let written = Manifest::of_run(&runs[0], &stored)
         .unwrap()
@@ -328,4 +322,17 @@ fn a_later_format_asks_for_a_later_program() {
     bytes.extend(xxhash_rust::xxh3::xxh3_64(&bytes).to_le_bytes());
     let error = day_from_bytes("record", &bytes).unwrap_err().to_string();
     assert!(error.contains("format version 2") && error.contains("start a newer version"));
+}
+
+#[tokio::test]
+async fn salvage_keeps_the_sound_blocks_of_a_damaged_object() {
+    let world = World::new();
+    let bucket = world.folder();
+    let run = run_of_objects(&bucket, 1, 3, 400).await;
+    let object = bucket.client.manifest(&run).await.unwrap().objects.remove(0);
+    let damaged = object.blocks[1].chunks.offset;
+    flip(&world.path("bucket").join(&object.name), damaged, 1);
+    let left = bucket.salvage(&run, &writer(2)).await.unwrap().unwrap();
+    assert_eq!(left.spans, run.spans / 3 * 2);
+    assert!(bucket.is_sound(&left).await.unwrap());
 }

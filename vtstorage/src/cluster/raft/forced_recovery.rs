@@ -11,6 +11,7 @@ use common::ids::Epoch;
 use openraft::{BasicNode, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 /// Insert and select nodes may know states that the lost voters had agreed on and this node had not heard of. They take a
 /// state for newer by its version.
@@ -65,6 +66,7 @@ pub(crate) fn put_sole_voter(
     replace_lost(&mut state, beginning).map_err(io::Error::other)?;
     if let Some(state) = &mut state {
         begin_slots(state, beginning.last_day);
+        Arc::make_mut(&mut state.bucket).left_behind.extend(&beginning.lost);
         state.version = state.version.saturating_add(1);
         state.placed_at = state.version;
     }

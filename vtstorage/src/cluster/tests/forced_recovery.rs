@@ -65,10 +65,13 @@ async fn one_of_two_nodes_goes_on_without_the_one_that_voted() {
         done.applied.version > before.version + 100,
         "programs outside take the state for newer than what they know"
     );
+    let left_behind = |cluster: &Cluster| cluster.node(left).state().unwrap().bucket.left_behind.len();
+    assert_eq!(left_behind(&cluster), 1, "it may still use the bucket");
 
     replace_disk(&mut cluster, lost);
     cluster.start(lost).await;
     cluster.until_in_sync().await;
+    assert_eq!(left_behind(&cluster), 0);
     let members: Vec<NodeId> = cluster.node(left).state().unwrap().members.keys().copied().collect();
     let running: Vec<NodeId> = cluster.running().map(|node| node.id()).collect();
     assert!(members.len() == 2 && running.iter().all(|id| members.contains(id)));

@@ -11,6 +11,7 @@ use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::query::{Column, SpanField};
 use common::span::duration_nanos;
 use common::time::UnixNanos;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Calls a function with the trace, the identity and the duration of each span that it visits. Superseded rows are not visited.
 pub(super) struct Identities<F> {
@@ -177,6 +178,14 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
         }
         (self.each)(of.trace, &self.bytes, of.duration);
     }
+}
+
+/// A hash of the identity of each row of a batch, in the order of the rows.
+pub(crate) fn identity_hashes(batch: &SpanBatch) -> Vec<u64> {
+    let mut hashes = Vec::with_capacity(batch.rows.len());
+    let mut identities = Identities::new(None, |_, identity: &[u8], _| hashes.push(xxh3_64(identity)));
+    (0..batch.rows.len()).for_each(|row| identities.visit_row(batch, row));
+    hashes
 }
 
 /// Walks over the values of a column by ascending rows.

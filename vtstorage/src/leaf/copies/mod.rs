@@ -14,5 +14,6 @@ pub(crate) use digest::Digests;
 pub use edition::EditionOrder;
 pub(crate) use edition::{Traces, thinned_rows, traces_in};
 pub use export::Exports;
+pub(crate) use identity::identity_hashes;
 pub use refill::DaySpans;
 pub use refill_lost::Stored;

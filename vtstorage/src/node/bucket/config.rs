@@ -7,6 +7,10 @@ use std::time::Duration;
 const SECONDS_PER_DAY: u64 = 86_400;
 const AFTER_DAYS: u32 = 7;
 const LOCAL_COPY: Duration = Duration::from_secs(3_600);
+const LEASE_PERIOD: Duration = Duration::from_secs(30);
+const MIN_LEASE_PERIOD: Duration = Duration::from_secs(1);
+/// `vtctl bucket take-over` waits for a lease to expire.
+pub(super) const MAX_LEASE_PERIOD: Duration = Duration::from_secs(600);
 
 /// All flags about the bucket.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -23,8 +27,13 @@ pub struct OldDaysConfig {
     #[arg(long = "bucket.localCopyPeriod")]
     pub bucket_local_copy_period: Option<Period>,
 
-    /// Folder in the bucket that a lost cluster or server wrote. Its days are read as this one's, where this one has no spans of
-    /// them. Nothing in that folder is changed or deleted
+    /// How long the lease on this store's folder in the bucket lasts without renewal, from 1s to 10m. The leader renews it three times
+    /// per period. After a crash, another leader waits this long before it moves or deletes anything there. Without it: 30s
+    #[arg(long = "bucket.leasePeriod")]
+    pub bucket_lease_period: Option<Period>,
+
+    /// Folder in the bucket that a lost cluster or server wrote. Its days are merged with this one's. Nothing in that folder is changed
+    /// or deleted before `vtctl bucket take-over`. A restored backup knows its folder without this flag
     #[arg(long = "bucket.adopt", value_name = "FOLDER")]
     pub bucket_adopt: Option<String>,
 }
@@ -34,6 +43,7 @@ pub struct OldDaysConfig {
 pub(super) struct Policy {
     pub(super) after_days: u32,
     pub(super) local_copy: Duration,
+    pub(super) lease_period: Duration,
     pub(super) adopt: Option<String>,
 }
 
@@ -44,6 +54,7 @@ impl OldDaysConfig {
         let given = [
             ("after", self.bucket_after.is_some()),
             ("localCopyPeriod", self.bucket_local_copy_period.is_some()),
+            ("leasePeriod", self.bucket_lease_period.is_some()),
             ("adopt", adopt.is_some()),
         ];
         if let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given && !has_bucket) {
@@ -54,7 +65,14 @@ impl OldDaysConfig {
                 "--bucket.adopt is the name of a folder right below --bucket.url, got {folder:?}"
             ));
         }
+        let lease_period = self.bucket_lease_period.map_or(LEASE_PERIOD, Duration::from);
+        if !(MIN_LEASE_PERIOD..=MAX_LEASE_PERIOD).contains(&lease_period) {
+            return Err(format!(
+                "--bucket.leasePeriod must be from 1s to 10m, got {lease_period:?}"
+            ));
+        }
         Ok(Policy {
+            lease_period,
             after_days: self.bucket_after.map_or(Ok(AFTER_DAYS), whole_days)?,
             local_copy: self.bucket_local_copy_period.map_or(LOCAL_COPY, Duration::from),
             adopt: adopt.map(str::to_owned),

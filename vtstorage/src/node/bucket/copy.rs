@@ -19,13 +19,13 @@ impl NodeBucket {
             let moving = days.moving()?;
             Some((moving.day, moving.awaited.get(&self.ledger.id())?.clone()))
         };
-        if part_of(&self.engine.bucket_days()).is_none() {
+        if part_of(&self.engine.bucket_days()).is_none() || !self.may_write(&self.ledger.current().await?) {
             return Ok(());
         }
         let home = self.at_home(bucket).await?;
         let generation = home.now.days.generation;
-        // The leader's note shows that both write to the same bucket: each may have a folder of that name on a disk of its own.
-        let Some((day, part)) = part_of(&home.now.days).filter(|_| home.noted == generation) else {
+        // The leader's marker shows that both write to the same bucket: each may have a folder of that name on a disk of its own.
+        let Some((day, part)) = part_of(&home.now.days).filter(|_| home.marker.job.generation == generation) else {
             return Ok(());
         };
         self.ledger.await_quiet(&home.now).await?;

@@ -1,49 +1,30 @@
-//! Which folder of which bucket is this store's. Beside the folder lies a note that names the store's last job. Where there is none, the
-//! flags name another bucket; where it names a job that the store does not know, a copy of the store writes there, or the disks were put
-//! back. In both cases nothing is written there, and above all nothing deleted.
+//! Which folder of which bucket is this store's, by the [`Marker`] beside it. If there is none, the flags name another bucket, or the
+//! bucket has lost it. If it names a job that the store does not know, or a lease that another process renews, this store is a copy of
+//! the folder's owner. In all these cases nothing is written there, and above all nothing deleted.
 
+use super::lease::{LeaseStatus, LeaseVerdict, LeaseWatch};
 use super::ledger::Agreed;
-use super::{NodeBucket, Trouble};
+use super::marker::{JobId, Marker, StoredMarker};
+use super::{LOOK, NodeBucket, Trouble};
 use crate::bucket::{Bucket, Writer};
-use common::cluster::{BucketChange, BucketDays, BucketHome};
+use common::cluster::{BucketChange, BucketDays, BucketHome, ErasureStage, RecoveryChange};
 use common::date::Date;
-use serde::{Deserialize, Serialize};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// In the data directory, and in no snapshot: what is restored is another store.
 const NAME_FILE: &str = "bucket-owner";
 /// Between two looks at the bucket while it is known to work, and otherwise.
 const PROBES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
 
-/// Names a job.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Note {
-    pub(super) generation: u64,
-    pub(super) token: u64,
-}
-
-impl Note {
-    fn of(days: &BucketDays) -> Self {
-        let (generation, token) = (days.generation, days.token);
-        Self { generation, token }
-    }
-
-    /// Whether the store with these days can have written it.
-    fn is_known_to(self, days: &BucketDays) -> bool {
-        self.generation < days.generation || (self.generation, self.token) == (days.generation, days.token)
-    }
-}
-
 /// This store's folder, as it was just found in the bucket.
 pub(super) struct AtHome {
     pub(super) now: Agreed,
     pub(super) folder: String,
-    /// The generation in its note
-    pub(super) noted: u64,
+    pub(super) marker: Marker,
 }
 
 impl AtHome {
@@ -53,13 +34,15 @@ impl AtHome {
     }
 
     /// Of the job that is begun next.
-    pub(super) fn next_job(&self) -> Note {
-        let (generation, token) = (self.now.days.generation + 1, random());
-        Note { generation, token }
+    pub(super) fn next_job(&self) -> JobId {
+        JobId {
+            generation: self.now.days.generation + 1,
+            token: random(),
+        }
     }
 }
 
-fn random() -> u64 {
+pub(super) fn random() -> u64 {
     RandomState::new().hash_one(std::time::SystemTime::now())
 }
 
@@ -80,120 +63,182 @@ pub(super) fn name_of_store(directory: &Path, is_needed: bool) -> io::Result<Str
     written.map(|()| name).map_err(named)
 }
 
-async fn read_note(bucket: &Bucket, folder: &str) -> Result<Option<Note>, Trouble> {
-    let Some(bytes) = bucket.note(&format!("{folder}.json")).await? else {
-        return Ok(None);
-    };
-    let unreadable = |error| Trouble::Other(format!("{folder}.json in the bucket cannot be read: {error}"));
-    serde_json::from_slice(&bytes).map(Some).map_err(unreadable)
-}
-
-pub(super) async fn write_note(bucket: &Bucket, folder: &str, note: Note) -> Result<(), Trouble> {
-    let note = serde_json::json!(note).to_string();
-    Ok(bucket.put_note(&format!("{folder}.json"), note.into()).await?)
-}
-
-fn other_bucket(bucket: &Bucket, home: &BucketHome) -> Trouble {
-    Trouble::Other(format!(
-        "--bucket.url={} does not have the folder {} as it was written to {}: correct the flag, or copy all of the bucket",
-        bucket.url(),
-        home.folder,
-        home.url
-    ))
-}
-
 impl NodeBucket {
-    /// The newest state, and the note of its folder as it was before: so the note is ahead only if somebody else has written it.
-    async fn look_home(&self, bucket: &Bucket) -> Result<(Agreed, Option<Note>), Trouble> {
+    /// The newest state, and the marker of its folder as it was before: so the marker is ahead only if somebody else has written it.
+    async fn look_home(&self, bucket: &Bucket) -> Result<(Agreed, Option<StoredMarker>), Trouble> {
         let home = self.ledger.agreed().await?.and_then(|now| now.days.home.clone());
-        let noted = match &home {
-            Some(home) => read_note(bucket, &home.folder).await?,
+        let stored = match &home {
+            Some(home) => Marker::read(bucket, &home.folder).await?,
             None => None,
         };
         let now = self.ledger.newest().await?;
-        match now.days.home == home {
-            true => Ok((now, noted)),
-            false => Err(Trouble::Other("the folder in the bucket has just changed".to_owned())),
+        if now.days.home != home {
+            return Err(Trouble::Other("the folder in the bucket has just changed".to_owned()));
         }
+        Ok((now, stored))
+    }
+
+    /// Fails unless the folder is at this address, and its marker is this store's. It does not look at the lease.
+    pub(super) async fn verify_folder(&self, bucket: &Bucket) -> Result<AtHome, Trouble> {
+        let (now, stored) = self.look_home(bucket).await?;
+        let home = now.days.home.clone().ok_or(Trouble::NotOwner)?;
+        let stored = stored.filter(|_| home.url == bucket.url());
+        let marker = stored.ok_or_else(|| Trouble::no_marker(bucket, &home))?.marker;
+        if home.store != now.store || !marker.job.is_known_to(&now.days) {
+            return Err(Trouble::NotOwner);
+        }
+        let folder = home.folder;
+        Ok(AtHome { now, folder, marker })
     }
 
     /// To be called before anything is written or deleted.
     pub(super) async fn at_home(&self, bucket: &Bucket) -> Result<AtHome, Trouble> {
-        let (now, noted) = self.look_home(bucket).await?;
-        let not_own = || Trouble::Other("the leader has yet to find a folder in the bucket".to_owned());
-        let home = now.days.home.clone().ok_or_else(not_own)?;
-        let noted = noted.filter(|_| home.url == bucket.url());
-        let noted = noted.ok_or_else(|| other_bucket(bucket, &home))?;
-        if home.store != now.store || !noted.is_known_to(&now.days) {
-            return Err(not_own());
+        let home = self.verify_folder(bucket).await?;
+        if !home.now.days.left_behind.is_empty() {
+            return Err(Trouble::LeftBehind);
         }
-        let (folder, noted) = (home.folder, noted.generation);
-        Ok(AtHome { now, folder, noted })
+        if self.ledger.leads() && !self.lease.holds(&home.marker) {
+            self.lease.set_status(LeaseStatus::NotHeld);
+            return Err(Trouble::NotOwner);
+        }
+        Ok(home)
     }
 
-    /// The leader sees to it that there is a folder, and that its note is true. Gives the state after that.
-    pub(super) async fn find_home(&self, bucket: &Bucket) -> Result<Agreed, Trouble> {
-        let (now, noted) = self.look_home(bucket).await?;
-        let (generation, url) = (now.days.generation, bucket.url().to_owned());
-        match (&now.days.home, noted) {
-            (Some(home), Some(noted)) if home.store == now.store && noted.is_known_to(&now.days) => {
-                let is_behind = noted.generation < generation;
-                if home.url != url && is_behind {
-                    return Err(other_bucket(bucket, home));
-                } else if home.url != url {
-                    tracing::info!(from = home.url, to = url, "the bucket has another address");
-                    let moved = BucketHome { url, ..home.clone() };
-                    self.ledger.change(BucketChange::Home(moved)).await?;
-                } else if is_behind {
-                    write_note(bucket, &home.folder, Note::of(&now.days)).await?;
-                }
+    /// The leader sees to it that there is a folder, that it holds the lease, and that the marker is true. Gives the state after that;
+    /// `None` while it waits for the lease.
+    pub(super) async fn find_home(
+        &self,
+        bucket: &Bucket,
+        watch: &mut Option<LeaseWatch>,
+    ) -> Result<Option<Agreed>, Trouble> {
+        let term = self.ledger.term();
+        let (now, stored) = self.look_home(bucket).await?;
+        if !self.is_coordinator(&now) || self.ledger.term() != term {
+            return Ok(None);
+        }
+        match (&now.days.home, stored) {
+            (Some(home), None) if !now.days.days.is_empty() => return Err(Trouble::no_marker(bucket, home)),
+            (Some(home), Some(_)) if home.store != now.store => {
+                self.make_home(bucket, &now, "this store was restored from a backup")
+                    .await?;
             }
-            (Some(home), None) if !now.days.days.is_empty() => return Err(other_bucket(bucket, home)),
-            _ => self.make_home(bucket, &now).await?,
+            (Some(_), Some(stored)) if !stored.marker.job.is_known_to(&now.days) => {
+                let why = "another store has written there since this one's disks were copied, or has taken it over";
+                self.make_home(bucket, &now, why).await?;
+            }
+            (Some(home), Some(stored)) => match self.lease.judge(&stored.marker, term, watch) {
+                LeaseVerdict::Free => self.resume_in(bucket, home, &stored, &now).await?,
+                verdict => {
+                    let host = stored.marker.lease.map(|lease| lease.host).unwrap_or_default();
+                    if verdict == LeaseVerdict::Undecided {
+                        self.lease.set_status(LeaseStatus::Waiting(host));
+                        return Ok(None);
+                    }
+                    let why = format!("this store is a clone of one on {host}, which runs and holds the lease");
+                    self.make_home(bucket, &now, &why).await?;
+                }
+            },
+            _ => self.make_home(bucket, &now, "its marker is gone").await?,
         }
-        Ok(self.ledger.agreed().await?.unwrap_or(now))
+        self.ledger.current().await.map(Some)
     }
 
-    async fn make_home(&self, bucket: &Bucket, now: &Agreed) -> Result<(), Trouble> {
+    /// Goes on in a folder whose lease is free, or this node's.
+    async fn resume_in(
+        &self,
+        bucket: &Bucket,
+        home: &BucketHome,
+        stored: &StoredMarker,
+        now: &Agreed,
+    ) -> Result<(), Trouble> {
+        let url = bucket.url().to_owned();
+        let is_behind = stored.marker.job.generation < now.days.generation;
+        if home.url != url && is_behind {
+            return Err(Trouble::no_marker(bucket, home));
+        }
+        if self.lease.holds(&stored.marker) {
+            self.lease.set_status(LeaseStatus::Held);
+        } else {
+            self.lease.acquire(bucket, &home.folder, Some(stored), now).await?;
+        }
+        if home.url != url {
+            tracing::info!(from = home.url, to = url, "the bucket has another address");
+            let moved = BucketHome { url, ..home.clone() };
+            self.ledger.change(BucketChange::Home(moved)).await?;
+        } else if is_behind {
+            let job = JobId::last(&now.days);
+            self.lease.record_job(bucket, &home.folder, job).await?;
+        }
+        Ok(())
+    }
+
+    /// `why` says why the store leaves its former folder, if it has one.
+    async fn make_home(&self, bucket: &Bucket, now: &Agreed, why: &str) -> Result<(), Trouble> {
         let folder = format!("{}-{:016x}", Date(now.facts.today), random());
         // First: a bucket that takes nothing is no home.
-        write_note(bucket, &folder, Note::of(&now.days)).await?;
+        self.lease.acquire(bucket, &folder, None, now).await?;
         let home = BucketHome {
             url: bucket.url().to_owned(),
             folder: folder.clone(),
             store: now.store.clone(),
         };
-        self.ledger.change(BucketChange::Home(home)).await?;
+        let found_on = self.engine.now().latest.day();
+        let finished = now
+            .erasures
+            .0
+            .iter()
+            .take_while(|erasure| erasure.stage != ErasureStage::Erasing);
+        let erased = finished.last().map_or(0, |erasure| erasure.number);
+        self.recover(RecoveryChange::NewFolder { home, found_on, erased })
+            .await?;
         tracing::info!(url = bucket.url(), folder, "old days go to this folder of the bucket");
-        if let Some(former) = now.days.home.as_ref().filter(|_| !now.days.days.is_empty()) {
+        if let Some(former) = &now.days.home {
             tracing::warn!(
                 folder = former.folder,
-                "this store is a copy of another one, or of its earlier self: it reads the days that it knows in that one's folder, and \
-                 deletes nothing there. --bucket.adopt adds the others"
+                why,
+                "this store reads its former folder, and deletes nothing there. If the folder's owner is gone for good, run \
+                 `vtctl bucket take-over`"
             );
         }
         Ok(())
     }
 
-    /// Looks at the bucket also while there is nothing to do, so that a fault is known before a day is due.
+    /// Maintains the lease, and looks at the bucket also while there is nothing to do, so that a fault is known before a day is due.
     pub(super) async fn probe(&self) {
         loop {
             let days = self.engine.bucket_days();
-            let unusable = self.look_at(&days).await.err();
-            let is_well = unusable.is_none() && days.home.is_some();
+            let was_leader = self.ledger.leads();
+            let outcome = self.probe_once(&days).await;
+            let is_well = outcome.is_ok() && days.home.is_some();
             let pause = if is_well { PROBES.0 } else { PROBES.1 };
-            *self.unusable.lock() = unusable.map(|why| why.to_string());
-            sleep(pause).await;
+            *self.unusable.lock() = outcome.err().map(|why| why.to_string());
+            let next = Instant::now() + pause.min(self.lease.renewal_interval());
+            while Instant::now() < next && self.ledger.leads() == was_leader {
+                sleep(LOOK).await;
+            }
         }
+    }
+
+    pub(super) async fn probe_once(&self, days: &BucketDays) -> Result<(), Trouble> {
+        let (Some(bucket), Some(home)) = (&self.bucket, &days.home) else {
+            return Ok(());
+        };
+        let stored = Marker::read(bucket, &home.folder).await?;
+        let stored = stored.ok_or_else(|| Trouble::no_marker(bucket, home))?;
+        // Queries work all the same. The next job reports it if the lease is lost.
+        if let Err(why) = self.maintain_lease(bucket, &home.folder, &stored.marker).await {
+            tracing::warn!(%why, "cannot renew or release the lease on the folder in the bucket");
+        }
+        Ok(())
     }
 
     pub(super) async fn look_at(&self, days: &BucketDays) -> Result<(), Trouble> {
         let (Some(bucket), Some(home)) = (&self.bucket, &days.home) else {
             return Ok(());
         };
-        match read_note(bucket, &home.folder).await? {
+        match Marker::read(bucket, &home.folder).await? {
             Some(_) => Ok(()),
-            None => Err(other_bucket(bucket, home)),
+            None => Err(Trouble::no_marker(bucket, home)),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The leader's duties: days are closed and moved when they are old enough, the disks let go of them later, and retention ends them.
 //! Periods count by the leader's own uptime: a new one begins anew, so that things only get later.
 
-use super::home::write_note;
+use super::adopt::PredecessorListings;
+use super::lease::{LeaseStatus, LeaseWatch};
 use super::ledger::Agreed;
-use super::rewrite::Adoptable;
 use super::sweep::Swept;
 use super::thin::FailedDays;
 use super::{Memory, NodeBucket, Trouble};
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 /// After a move has failed, at most: each attempt writes the whole day again.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
-/// A note that is ahead is noticed at least so often.
+/// A marker that is ahead is noticed at least so often.
 const LOOK_HOME: Duration = Duration::from_secs(60);
 
 /// What a node remembers for as long as it leads.
@@ -29,15 +29,17 @@ pub(super) struct Leading {
     read_since: BTreeMap<u32, Instant>,
     /// The generation of the last move that has failed, and since when that is known
     failed: Option<(u64, Instant)>,
-    adoptable: Adoptable,
+    lease_watch: Option<LeaseWatch>,
+    predecessors: PredecessorListings,
     unthinned: FailedDays,
 }
 
 impl NodeBucket {
     pub(super) async fn lead(&self, bucket: &Bucket, memory: &mut Memory) -> Result<(), Trouble> {
         let now = self.ledger.agreed().await?.filter(|now| now.facts.today > 0);
-        let knows_buckets = self.ledger.state().is_none_or(|state| state.level >= Level::BUCKET);
-        let Some(mut now) = now.filter(|_| knows_buckets && self.ledger.leads()) else {
+        let is_upgraded = self.ledger.state().is_none_or(|state| state.level >= Level::RECOVERY);
+        let Some(mut now) = now.filter(|now| is_upgraded && self.is_coordinator(now)) else {
+            self.lease.set_status(LeaseStatus::NotHeld);
             memory.lead = Leading::default();
             *self.thinning_failure.lock() = None;
             return Ok(());
@@ -46,8 +48,11 @@ impl NodeBucket {
             // Another leader may have left something anywhere.
             memory.swept = Swept::default();
         }
-        if !memory.lead.has_found(&now.days) {
-            now = self.find_home(bucket).await?;
+        if !memory.lead.has_found(&now.days) || self.lease.status() != LeaseStatus::Held {
+            let Some(found) = self.find_home(bucket, &mut memory.lead.lease_watch).await? else {
+                return Ok(());
+            };
+            now = found;
             memory.lead.found = Some((now.days.home.clone(), now.days.generation, Instant::now()));
         }
         let done = self.do_duties(bucket, &now, memory).await;
@@ -63,17 +68,14 @@ impl NodeBucket {
         if now.days.rewound(now.facts.today).is_some() {
             return self.ledger.change(BucketChange::Rewind).await;
         }
-        if now.days.days.range(..now.facts.first_day).next().is_some() {
-            tracing::info!(before = %Date(now.facts.first_day), "deleting days in the bucket: they are no longer kept");
-            return self.ledger.change(BucketChange::Forget).await;
-        }
-        let adoptable = lead.adoptable.read(bucket, self.policy.adopt.as_deref()).await;
-        let rewritten = self.rewrite_if_due(bucket, now, &lead.adoptable, stock, swept).await;
+        let followed = self.follow_predecessors(bucket, now, &mut lead.predecessors).await;
+        let now = &self.ledger.current().await?;
+        let rewritten = self.rewrite_if_due(bucket, now, &lead.predecessors, stock, swept).await;
         let released = self.release(bucket, now, lead, swept).await;
         let begun = self.begin_move(bucket, lead).await;
         // Last: it makes no room on a disk.
         let thinned = self.thin_if_due(bucket, &mut lead.unthinned, swept).await;
-        rewritten.and(begun).and(released).and(adoptable).and(thinned)
+        rewritten.and(begun).and(released).and(followed).and(thinned)
     }
 
     async fn begin_move(&self, bucket: &Bucket, leading: &mut Leading) -> Result<(), Trouble> {
@@ -102,7 +104,7 @@ impl NodeBucket {
             parts: home.now.parts(),
         };
         self.ledger.change(begin).await?;
-        write_note(bucket, &home.folder, job).await
+        self.lease.record_job(bucket, &home.folder, job).await
     }
 
     /// Has the disks let go of days that have been read from the bucket for long enough.
@@ -123,7 +125,7 @@ impl NodeBucket {
         // Once more: each object is still there, and the bucket has the record by which the day is found without this cluster.
         let home = self.at_home(bucket).await?;
         for day in home.now.days.days.range(on_disks_from..before).map(|(day, _)| *day) {
-            match swept.settle(bucket, &home, day).await {
+            match swept.settle_own(bucket, &home, day).await {
                 Err(why) if why.is_loss() && home.now.days.is_on_disks(day) => {
                     tracing::warn!(day = %Date(day), %why, "a day is moved to the bucket once more");
                     let why = why.to_string();

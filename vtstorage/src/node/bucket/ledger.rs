@@ -6,8 +6,8 @@ use crate::engine::store::{Engine, Failpoint};
 use crate::node::epochs::Epochs;
 use crate::node::{NodeKeeper, SLOTS};
 use common::cluster::{
-    BucketChange, BucketDays, BucketFacts, ClusterState, Command, ErasureStep, Erasures, Extent, Keeping, NodeId, Slot,
-    SlotSet, plan_whole_reads,
+    BucketChange, BucketDays, BucketFacts, ClusterState, Command, ErasureStep, Erasures, Extent, KeepOrder,
+    Keeper as _, Keeping, NodeId, Slot, SlotSet, plan_whole_reads,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -100,6 +100,11 @@ impl Ledger {
         self.node().is_none_or(|node| node.consensus().is_leader)
     }
 
+    /// The Raft term; 0 in a standalone store.
+    pub(super) fn term(&self) -> u64 {
+        self.node().map_or(0, |node| node.consensus().term)
+    }
+
     /// `None` in a store that is alone, and while there is no cluster.
     pub(super) fn state(&self) -> Option<Arc<ClusterState>> {
         self.node()?.state()
@@ -116,6 +121,12 @@ impl Ledger {
             None => self.own().await.map(Some),
             Some(node) => Ok(node.state().map(|state| self.of_state(state))),
         }
+    }
+
+    /// As [`Self::agreed`], for a caller that has seen a state before.
+    pub(super) async fn current(&self) -> Result<Agreed, Trouble> {
+        let no_cluster = || Trouble::Other("the node has no cluster yet".to_owned());
+        self.agreed().await?.ok_or_else(no_cluster)
     }
 
     /// With all that was agreed on before the call.
@@ -203,6 +214,10 @@ impl Ledger {
     /// Has the days before this one take no more spans.
     pub(super) async fn close(&self, before: u32) -> Result<(), Trouble> {
         Ok(self.keeper.close(before).await?)
+    }
+
+    pub(super) async fn order(&self, order: KeepOrder) -> Result<(), Trouble> {
+        Ok(self.keeper.order(order).await?)
     }
 
     /// Fetches what only other replicas have of some slots of a day: writes that were never acknowledged.

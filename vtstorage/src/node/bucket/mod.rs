@@ -5,9 +5,10 @@
 //! |---|---|
 //! | `read` | Answers queries from the disk and the bucket together |
 //! | `copy` | Writes this node's part of a day, and compares |
-//! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention; erasing and adopting |
+//! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention, erasing |
 //! | `thin` | The leader thins days that have moved whole |
-//! | `home` | Whether the flags name the right bucket, and whose a folder in it is |
+//! | `home`, `marker`, `lease` | Whether the flags name the right bucket, and who owns a folder in it |
+//! | `adopt`, `merge`, `take_over` | After a restore: reading the predecessor's folder, and taking it over |
 //! | `sweep`, `stock` | Deletes what no day needs; has indexes and figures follow the days |
 //! | `report`, `repair` | What operators are told, and their way out when objects are lost |
 //! | `ledger`, `config` | Where changes are agreed on; flags |
@@ -15,17 +16,22 @@
 //! All that writes or deletes runs in one loop, a step after the other. Each goes by the state as it is then: what a stop or a failure
 //! has left undone is found again.
 
+mod adopt;
 mod config;
 mod copy;
 mod home;
 mod lead;
+mod lease;
 mod ledger;
+mod marker;
+mod merge;
 mod read;
 mod repair;
 mod report;
 mod rewrite;
 mod stock;
 mod sweep;
+mod take_over;
 #[cfg(test)]
 mod tests;
 mod thin;
@@ -38,16 +44,20 @@ use crate::bucket::{Bucket, BucketError, Run};
 use crate::cluster::ClusterNode;
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
-use common::cluster::{BucketDays, Keeping, MovedRun, SlotSet};
+use axum::extract::rejection::JsonRejection;
+use common::cluster::{BucketChange, BucketDays, BucketHome, Keeping, MovedRun, Predecessor, SlotSet};
 use common::contract::WriteError;
+use common::date::Date;
 use config::Policy;
+use lease::LeaseHolder;
 use ledger::{Agreed, Ledger};
 use parking_lot::Mutex;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// Between two looks at what there is to do.
 const LOOK: Duration = Duration::from_millis(200);
@@ -65,11 +75,51 @@ enum Trouble {
     Storage(#[from] StorageError),
     #[error(transparent)]
     NotAgreed(#[from] WriteError),
+    #[error(
+        "--bucket.url={url} lacks the marker object {marker} as it was written to {written_to}: correct the flag, or copy all of the \
+         bucket. If only the marker is lost, run `vtctl bucket repair`; if the bucket is lost for good, `vtctl bucket discard all`"
+    )]
+    NoMarker {
+        url: String,
+        marker: String,
+        written_to: String,
+    },
+    #[error(
+        "another process has just changed {name} in the bucket. If this persists, the server mishandles conditional writes: set \
+         AWS_CONDITIONAL_PUT=disabled"
+    )]
+    MarkerChanged { name: String },
+    #[error("the leader does not own a folder in the bucket yet")]
+    NotOwner,
+    #[error(
+        "nothing is written to the bucket or deleted there after a forced recovery, as the storage nodes that were left behind may \
+         still use it. Bring them back, replace them, or run `vtctl remove NODE` for each"
+    )]
+    LeftBehind,
+    #[error("this node has no --bucket.url")]
+    NoFlag,
+    #[error(transparent)]
+    BadRequest(#[from] JsonRejection),
+    #[error("give a day such as 2026-03-14, or `all`, got {0:?}")]
+    NotADay(String),
+    #[error("{0} is not in the bucket")]
+    NotInBucket(Date),
+    /// An admin request would do harm.
+    #[error("{0}")]
+    Refused(String),
     #[error("{0}")]
     Other(String),
 }
 
 impl Trouble {
+    fn no_marker(bucket: &Bucket, home: &BucketHome) -> Self {
+        Self::NoMarker {
+            url: bucket.url().to_owned(),
+            marker: marker::Marker::name(&home.folder),
+            written_to: home.url.clone(),
+        }
+    }
+
     /// Whether an object is missing or damaged, as opposed to a bucket that does not answer.
     fn is_loss(&self) -> bool {
         matches!(self, Self::Bucket(why) if why.is_loss())
@@ -104,6 +154,11 @@ pub struct NodeBucket {
     bucket: Option<Bucket>,
     policy: Policy,
     ledger: Ledger,
+    lease: LeaseHolder,
+    /// Where the indexes of the bucket are kept
+    indexes: PathBuf,
+    /// Ends the pause after a failed round: an admin request may have removed the cause
+    wake: Notify,
     /// Why the bucket could not be used when it was last looked at
     unusable: Mutex<Option<String>>,
     /// What has failed in the last round
@@ -147,6 +202,9 @@ impl NodeBucket {
         engine.bucket_findings(|found| found.is_unnamed = named.bucket.is_none());
         Arc::new(Self {
             engine,
+            lease: LeaseHolder::new(&named.directory, named.policy.lease_period),
+            indexes: named.directory.join(INDEXES),
+            wake: Notify::new(),
             bucket: named.bucket,
             policy: named.policy,
             ledger,
@@ -174,26 +232,49 @@ impl NodeBucket {
                 }
             };
             *self.failure.lock() = failure;
-            sleep(pause).await;
+            let _is_woken = timeout(pause, self.wake.notified()).await;
         }
     }
 
     /// A step that fails holds up no other one.
     async fn round(&self, memory: &mut Memory) -> Result<(), Trouble> {
         self.ledger.hand_over().await?;
+        let forgotten = self.forget_expired_days().await;
         let Some(bucket) = &self.bucket else {
-            return self.do_without_bucket().await;
+            return forgotten.and(self.do_without_bucket().await);
         };
         let stocked = self.take_stock(bucket, &mut memory.stock).await;
+        // Also before the next move begins: only a sweep records the day that has just moved, and a restored store reads by that.
+        // If it fails, the second one below says why.
+        let _recorded = self.sweep_if_due(bucket, &mut memory.swept).await;
         let led = self.lead(bucket, memory).await;
         let copied = self.take_part(bucket, &mut memory.swept).await;
         let swept = self.sweep_if_due(bucket, &mut memory.swept).await;
-        led.and(copied).and(swept).and(stocked)
+        led.and(copied).and(swept).and(stocked).and(forgotten)
+    }
+
+    /// It needs neither the bucket nor the lease, so that days expire while the bucket is lost. Only the lease holder deletes them.
+    async fn forget_expired_days(&self) -> Result<(), Trouble> {
+        if !self.ledger.leads() || self.engine.bucket_days().days.is_empty() {
+            return Ok(());
+        }
+        let now = self.ledger.current().await?;
+        if now.days.days.range(..now.facts.first_day).next().is_none() {
+            return Ok(());
+        }
+        tracing::info!(before = %Date(now.facts.first_day), "days in the bucket are past their retention");
+        self.ledger.change(BucketChange::Forget).await
     }
 
     /// A store that has had a bucket needs none once its last day there is gone.
     async fn do_without_bucket(&self) -> Result<(), Trouble> {
-        if self.engine.bucket_days().home.is_none() {
+        let days = self.engine.bucket_days();
+        // They have names of services and operations, which an erasure must reach.
+        if days.generation > 0 && days.days.is_empty() && self.indexes.exists() {
+            let removed = tokio::fs::remove_dir_all(&self.indexes).await;
+            removed.map_err(|error| StorageError::Directory(format!("{}: {error}", self.indexes.display())))?;
+        }
+        if days.home.is_none() {
             return Ok(());
         }
         let Some(now) = self.ledger.agreed().await? else {
@@ -210,9 +291,28 @@ impl NodeBucket {
 }
 
 impl Agreed {
-    /// Earlier days are old enough to be moved.
+    /// Earlier days are to be moved: they are old enough, or a predecessor has moved them, and they can be adopted only afterwards.
     fn due_before(&self, policy: &Policy) -> u32 {
-        self.facts.today.saturating_sub(policy.after_days)
+        let today = self.facts.today;
+        let last_to_adopt = self.days.to_adopt(self.facts.first_day).map(|(_, day)| day).max();
+        // Yesterday still accepts spans.
+        let adopted_before = last_to_adopt.map_or(0, |day| day + 1).min(today.saturating_sub(1));
+        today.saturating_sub(policy.after_days).max(adopted_before)
+    }
+
+    /// How many past days are kept, by any tenant and with the trash.
+    fn days_kept(&self) -> u32 {
+        self.facts.today.saturating_sub(self.facts.first_day)
+    }
+
+    /// True of this store's own folder, and of its predecessors'.
+    fn knows_folder(&self, folder: &str) -> bool {
+        self.may_change_folder(folder) || self.days.predecessors.contains_key(folder)
+    }
+
+    fn may_change_folder(&self, folder: &str) -> bool {
+        self.days.home.as_ref().is_some_and(|home| home.folder == folder)
+            || self.days.predecessors.get(folder).is_some_and(Predecessor::is_writable)
     }
 
     /// Whether days may have something of an erasure.

@@ -1,25 +1,32 @@
 //! What operators are told of the bucket: `/cluster/bucket`, the same for select nodes, and gauges.
 
+use super::lease::LeaseStatus;
 use super::ledger::Agreed;
-use super::{LOOK, NodeBucket, repair};
+use super::{LOOK, NodeBucket, Trouble, repair, take_over};
 use crate::bucket::Bucket;
 use axum::extract::State;
 use axum::middleware::from_fn;
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Json, Router};
-use common::cluster::{BucketReport, Level, MovedDay, MovedSize};
+use common::cluster::{BucketReport, Level, MovedDay, MovedSize, Ownership, Predecessor};
 use common::date::Date;
 use common::http::count_requests;
 use metrics::{describe_gauge, gauge};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::sleep;
 
+/// A day moves the day after `--bucket.after` is over, and is kept for a day longer than the retention says.
+const DAYS_TO_BE_WORTH_IT: u32 = 2;
+
 impl NodeBucket {
-    /// `/cluster/bucket`.
+    /// `/cluster/bucket` and the paths below it.
     pub fn router(self: &Arc<Self>) -> Router {
         Router::new()
-            .route("/cluster/bucket", get(show).post(repair::order))
+            .route("/cluster/bucket", get(show).post(repair::handle_discard))
+            .route("/cluster/bucket/repair", post(repair::handle_repair))
+            .route("/cluster/bucket/take-over", post(take_over::handle))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -60,12 +67,18 @@ impl NodeBucket {
     /// `None` where there is no bucket, and no day in one.
     async fn report(&self) -> Option<BucketReport> {
         let days = self.engine.bucket_days();
-        let home = days.home.as_ref().filter(|_| self.is_needed());
+        let home = days
+            .home
+            .as_ref()
+            .filter(|_| self.is_needed() || self.ledger.state().is_some());
         let url = self.bucket.as_ref().map(Bucket::url).or(home.map(|home| &*home.url))?;
         let now = self.ledger.agreed().await.ok()??;
         let on_disk = self.engine.days_before(now.due_before(&self.policy));
         let waiting = on_disk.range(now.days.moved_before..).count();
-        let size = |(day, moved): (&u32, &MovedDay)| (*day, moved.size(now.facts.keeping.days.get(day)));
+        let size = |(day, moved): (&u32, &MovedDay)| {
+            let record = now.facts.keeping.days.get(day);
+            (*day, moved.size(record, now.days.is_foreign(moved)))
+        };
         Some(BucketReport {
             url: url.to_owned(),
             folder: now.days.home.as_ref().map(|home| home.folder.clone()),
@@ -75,7 +88,8 @@ impl NodeBucket {
             moving: now.days.moving().map(|moving| moving.day),
             thinning: now.days.thinning(),
             waiting: u32::try_from(waiting).unwrap_or(u32::MAX),
-            trouble: self.failure().or_else(|| self.obstacle(&now).filter(|_| waiting > 0)),
+            trouble: self.failure().or_else(|| self.obstacle(&now, waiting)),
+            warnings: self.warnings(&now),
         })
     }
 
@@ -85,7 +99,7 @@ impl NodeBucket {
         !days.days.is_empty() || days.moving().is_some()
     }
 
-    fn failure(&self) -> Option<String> {
+    pub(super) fn failure(&self) -> Option<String> {
         let days = self.engine.bucket_days();
         let without_flag = (self.bucket.is_none() && self.is_needed())
             .then(|| "days are in the bucket or on their way there, and this node has no --bucket.url".to_owned());
@@ -97,20 +111,80 @@ impl NodeBucket {
             .or_else(|| of_moves.map(|(count, why)| format!("a move has failed, {count} in a row: {why}")))
     }
 
-    /// What a day that is old enough waits for.
-    fn obstacle(&self, now: &Agreed) -> Option<String> {
-        let state = self.ledger.state();
-        if state.as_ref().is_some_and(|state| state.level < Level::BUCKET) {
-            return Some("not all storage nodes know buckets yet: upgrade all of them".to_owned());
+    /// What keeps the `waiting` days from moving, or an erasure from ending.
+    fn obstacle(&self, now: &Agreed, waiting: usize) -> Option<String> {
+        if self.bucket.is_none() {
+            return Some(
+                "the cluster has a folder in a bucket, and this node has no --bucket.url: no day moves. Give it the flag, or stop \
+                 using the bucket with `vtctl bucket discard all`"
+                    .to_owned(),
+            );
+        }
+        if !now.days.left_behind.is_empty() {
+            return Some(Trouble::LeftBehind.to_string());
+        }
+        if waiting == 0 && !now.must_erase() {
+            return None;
+        }
+        if self.ledger.state().is_some_and(|state| state.level < Level::RECOVERY) {
+            return Some(
+                "work on the bucket waits until all storage nodes run this release: upgrade all of them".to_owned(),
+            );
         }
         let why = match (&now.facts.holders, now.days.moving()) {
             (_, Some(_)) => return None,
+            _ if waiting == 0 => return None,
             _ if now.days.home.is_none() => "the leader has not reached the bucket".to_owned(),
             (Err(why), _) => why.clone(),
             // To wait until a day can no longer be undone is no trouble.
             _ => return None,
         };
         Some(format!("the oldest day waits: {why}"))
+    }
+
+    pub(super) fn warnings(&self, now: &Agreed) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let LeaseStatus::Waiting(host) = self.lease.status() {
+            warnings.push(format!(
+                "a process on {host} holds the lease on the folder in the bucket. Nothing is moved or deleted there until the lease \
+                 has expired. If it is renewed, this store is a clone, and gets a folder of its own"
+            ));
+        }
+        let pending: BTreeSet<u32> = now.days.to_adopt(now.facts.first_day).map(|(_, day)| day).collect();
+        if let (Some(first), Some(last)) = (pending.first(), pending.last()) {
+            let mut warning = format!(
+                "results from {} to {} may lack spans until these days are adopted from another store's folder in the bucket",
+                Date(*first),
+                Date(*last)
+            );
+            if *last >= now.due_before(&self.policy) {
+                let today = Date(now.facts.today);
+                warning += &format!(
+                    ". The store still counts from {today}: it follows the clock an hour after today's spans arrive"
+                );
+            }
+            warnings.push(warning);
+        }
+        let has_days = |predecessor: &Predecessor| predecessor.listed.as_ref().is_some_and(|days| !days.is_empty());
+        for (folder, predecessor) in &now.days.predecessors {
+            if predecessor.ownership == Ownership::Foreign && has_days(predecessor) {
+                warnings.push(format!(
+                    "this store reads the folder {folder} in the bucket, which belongs to the store that it was restored, cloned or \
+                     adopted from. Retention, downsampling and erasures delete nothing there. If that store is gone for good, run \
+                     `vtctl bucket take-over`"
+                ));
+            }
+        }
+        if self.bucket.is_some()
+            && now.facts.today > 0
+            && now.days_kept() <= self.policy.after_days + DAYS_TO_BE_WORTH_IT
+        {
+            warnings.push(format!(
+                "days expire almost as soon as they move to the bucket, after {} days: raise the retention, or lower --bucket.after",
+                self.policy.after_days
+            ));
+        }
+        warnings
     }
 }
 
@@ -131,6 +205,20 @@ async fn show(State(node): State<Arc<NodeBucket>>) -> Json<Value> {
     };
     let days = node.engine.bucket_days();
     let awaited = days.moving().into_iter().flat_map(|moving| moving.awaited.keys());
+    let first_day = node.engine.first_day_stored();
+    let predecessor = |(folder, predecessor): (&String, &Predecessor)| {
+        let pending = days.to_adopt(first_day).filter(|(other, _)| other == folder).count();
+        json!({
+            "folder": folder,
+            "state": match predecessor.ownership {
+                Ownership::Foreign => "foreign",
+                Ownership::Claimed | Ownership::Sweeping => "taking_over",
+                Ownership::Owned => "owned",
+            },
+            // `null` until the folder has been listed.
+            "days_to_adopt": (predecessor.is_writable() || predecessor.listed.is_some()).then_some(pending),
+        })
+    };
     Json(json!({
         "url": report.url,
         "folder": report.folder,
@@ -140,6 +228,8 @@ async fn show(State(node): State<Arc<NodeBucket>>) -> Json<Value> {
         "awaited": awaited.map(ToString::to_string).collect::<Vec<_>>(),
         "thinning": report.thinning.map(|day| Date(day).to_string()),
         "days_waiting": report.waiting,
+        "predecessors": days.predecessors.iter().map(predecessor).collect::<Vec<_>>(),
         "trouble": report.trouble,
+        "warnings": report.warnings,
     }))
 }

@@ -2,87 +2,104 @@
 //! shown again, and without lost objects where an operator says so. Days that are adopted come the same way, so that nothing erased comes
 //! back with them.
 
-use super::home::{AtHome, Note, write_note};
+use super::adopt::{PendingAdoption, PredecessorListings};
+use super::home::AtHome;
 use super::ledger::Agreed;
+use super::marker::JobId;
 use super::stock::Stocked;
 use super::sweep::Swept;
 use super::{NodeBucket, Trouble, moved_run, run_of};
 use crate::bucket::{Bucket, Removal, Writer};
 use crate::engine::store::Failpoint;
-use common::cluster::{BucketChange, DayOrigin, Erasure, MovedDay, MovedRun, ThinStage};
+use common::cluster::{BucketChange, Erasure, MovedDay, MovedRun, ThinStage};
 use common::date::Date;
 use common::erasure::{ErasureList, sha256};
-use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// So many folders are named where the one to adopt is not there.
-const NAMED_FOLDERS: usize = 10;
-
-/// The days in the folder that `--bucket.adopt` names.
-#[derive(Default)]
-pub(super) struct Adoptable(BTreeMap<u32, MovedDay>);
-
-impl Adoptable {
-    /// Reads them, unless that is done.
-    pub(super) async fn read(&mut self, bucket: &Bucket, folder: Option<&str>) -> Result<(), Trouble> {
-        let Some(folder) = folder.filter(|_| self.0.is_empty()) else {
-            return Ok(());
-        };
-        for (run, slots) in bucket.adopt(folder).await? {
-            let empty = || MovedDay::new(Vec::new(), DayOrigin::Adopted(folder.to_owned()));
-            let day = self.0.entry(run.day).or_insert_with(empty);
-            day.runs.push(moved_run(run, slots));
-        }
-        if self.0.is_empty() {
-            let mut folders = bucket.owners().await?;
-            folders.truncate(NAMED_FOLDERS);
-            return Err(Trouble::Other(format!(
-                "--bucket.adopt={folder}: there is no day in such a folder; the bucket has {folders:?}"
-            )));
-        }
-        Ok(())
-    }
-
-    /// Those that are young enough to be kept, and that the store has nothing of.
-    fn due<'a>(&'a self, now: &'a Agreed) -> impl Iterator<Item = (&'a u32, &'a MovedDay)> {
-        let own = now.days.home.as_ref().map(|home| &home.folder);
-        self.0.range(now.facts.first_day..).filter(move |(day, moved)| {
-            let DayOrigin::Adopted(folder) = &moved.origin else {
-                return false;
-            };
-            own != Some(folder) && now.days.may_adopt(**day, folder)
-        })
-    }
-}
 
 impl NodeBucket {
     pub(super) async fn rewrite_if_due(
         &self,
         bucket: &Bucket,
         now: &Agreed,
-        adoptable: &Adoptable,
+        predecessors: &PredecessorListings,
         stock: &Stocked,
         swept: &mut Swept,
     ) -> Result<(), Trouble> {
         let days = &now.days;
         let has_surplus = |(day, moved): (&u32, &MovedDay)| moved.has_surplus(now.facts.keeping.days.get(day));
-        let has_other_work = adoptable.due(now).next().is_some()
-            || stock.has_expired(&self.engine, now)
-            || days.days.iter().any(has_surplus);
+        let adoptions = predecessors.due(now);
+        let has_other_work =
+            !adoptions.is_empty() || stock.has_expired(&self.engine, now) || days.days.iter().any(has_surplus);
         // One that is found here was left by another leader, or by this one before it stopped.
         let is_unfinished = days.job.is_some() && days.moving().is_none();
-        let is_urgent = now.must_erase() || is_unfinished || !days.to_repair.is_empty();
+        let is_urgent =
+            now.must_erase() || is_unfinished || days.to_repair.iter().any(|day| days.days.contains_key(day));
         if !(is_urgent || (has_other_work && days.job.is_none())) {
             return Ok(());
         }
         let home = self.at_home(bucket).await?;
-        let job @ Note { generation, token } = home.next_job();
+        let job @ JobId { generation, token } = home.next_job();
         let begin = BucketChange::BeginRewrite { generation, token };
         self.ledger.change(begin).await?;
-        match self.rewrite_all(bucket, &home, job, adoptable, swept).await {
-            Ok(()) => self.ledger.change(BucketChange::EndRewrite { generation }).await,
+        let rewritten = async {
+            self.lease.record_job(bucket, &home.folder, job).await?;
+            let adopted = self.adopt_all(bucket, &home, generation, &adoptions, swept).await;
+            self.rewrite_all(bucket, &home, generation, swept).await?;
+            Ok(adopted)
+        };
+        match rewritten.await {
+            // A partition that cannot be adopted holds up no erasure.
+            Ok(adopted) => self
+                .ledger
+                .change(BucketChange::EndRewrite { generation })
+                .await
+                .and(adopted),
             Err(why) => self.give_up(generation, None).await.and(Err(why)),
         }
+    }
+
+    /// A job that removes what the erasures after number `erased` name.
+    async fn begin_rewrite<'a>(
+        &'a self,
+        bucket: &'a Bucket,
+        writer: Writer,
+        erased: impl FnOnce(&Agreed) -> u64,
+    ) -> Result<Rewrite<'a>, Trouble> {
+        // Only now: it has all erasures that the job will count as carried out.
+        let now = self.ledger.newest().await?;
+        let erased = erased(&now);
+        let mut lists = Vec::new();
+        for erasure in now.erasures.in_force().filter(|erasure| erasure.number > erased) {
+            lists.push(self.list_of(erasure).await?);
+        }
+        Ok(Rewrite {
+            node: self,
+            bucket,
+            writer,
+            now,
+            lists,
+        })
+    }
+
+    /// A day that fails holds up no other one.
+    async fn adopt_all(
+        &self,
+        bucket: &Bucket,
+        home: &AtHome,
+        generation: u64,
+        adoptions: &[PendingAdoption],
+        swept: &mut Swept,
+    ) -> Result<(), Trouble> {
+        if adoptions.is_empty() {
+            return Ok(());
+        }
+        let rewrite = self.begin_rewrite(bucket, home.writer(generation), |_| 0).await?;
+        let mut outcome = Ok(());
+        for adoption in adoptions {
+            outcome = outcome.and(rewrite.adopt(adoption).await);
+            swept.has_left(adoption.day);
+        }
+        outcome
     }
 
     /// A day that fails holds up no other one.
@@ -90,35 +107,17 @@ impl NodeBucket {
         &self,
         bucket: &Bucket,
         home: &AtHome,
-        job: Note,
-        adoptable: &Adoptable,
+        generation: u64,
         swept: &mut Swept,
     ) -> Result<(), Trouble> {
-        write_note(bucket, &home.folder, job).await?;
-        // Only now: it has all erasures that the job will count as carried out.
-        let now = self.ledger.newest().await?;
-        let mut days: BTreeMap<&u32, &MovedDay> = now.days.days.iter().collect();
-        days.extend(adoptable.due(&now));
-        let is_known = |day: &u32, moved: &MovedDay| now.days.days.get(day) == Some(moved);
-        let adopts = days.iter().any(|(day, moved)| !is_known(day, moved));
-        let mut lists = Vec::new();
-        for erasure in now.erasures.in_force() {
-            if adopts || erasure.number > now.days.erased {
-                lists.push(self.list_of(erasure).await?);
-            }
-        }
-        let rewrite = Rewrite {
-            node: self,
-            bucket,
-            writer: home.writer(job.generation),
-            now: &now,
-            lists,
-        };
+        let writer = home.writer(generation);
+        let rewrite = self.begin_rewrite(bucket, writer, |now| now.days.erased).await?;
+        let days = &rewrite.now.days;
         let mut outcome = Ok(());
-        for (&day, moved) in days {
-            let put = match rewrite.day(day, moved.clone()).await {
-                Ok(moved) if is_known(&day, &moved) && !now.days.to_repair.contains(&day) => continue,
-                Ok(moved) => self.put(job.generation, day, moved).await,
+        for (&day, known) in &days.days {
+            let put = match rewrite.day(day, known.clone()).await {
+                Ok(moved) if moved == *known && !days.to_repair.contains(&day) => continue,
+                Ok(moved) => self.put(generation, day, moved).await,
                 Err(why) => Err(why),
             };
             swept.has_left(day);
@@ -144,12 +143,12 @@ impl NodeBucket {
 }
 
 /// One job.
-struct Rewrite<'a> {
-    node: &'a NodeBucket,
-    bucket: &'a Bucket,
-    writer: Writer,
+pub(super) struct Rewrite<'a> {
+    pub(super) node: &'a NodeBucket,
+    pub(super) bucket: &'a Bucket,
+    pub(super) writer: Writer,
     /// As it was after the job had begun
-    now: &'a Agreed,
+    pub(super) now: Agreed,
     lists: Vec<Arc<ErasureList>>,
 }
 
@@ -197,7 +196,7 @@ impl Rewrite<'_> {
     }
 
     /// Without the objects that are lost.
-    async fn salvaged(&self, day: u32, runs: &[MovedRun]) -> Result<Vec<MovedRun>, Trouble> {
+    pub(super) async fn salvaged(&self, day: u32, runs: &[MovedRun]) -> Result<Vec<MovedRun>, Trouble> {
         let mut left = Vec::new();
         for before in runs {
             let run = self.bucket.salvage(&run_of(day, before), &self.writer).await?;
@@ -205,6 +204,7 @@ impl Rewrite<'_> {
         }
         // In a folder that has been unmounted meanwhile, all seems to be missing.
         self.node.at_home(self.bucket).await?;
+        left.retain(|run| run.spans > 0);
         let spans = |runs: &[MovedRun]| runs.iter().map(|run| run.spans).sum::<u64>();
         let lost = spans(runs) - spans(&left);
         tracing::warn!(day = %Date(day), lost, "a day in the bucket does without its lost objects, as an operator has ordered");
@@ -212,7 +212,7 @@ impl Rewrite<'_> {
     }
 
     /// Without what is erased, and without tenants that no longer keep the day.
-    async fn sifted(&self, day: u32, runs: &[MovedRun]) -> Result<Vec<MovedRun>, Trouble> {
+    pub(super) async fn sifted(&self, day: u32, runs: &[MovedRun]) -> Result<Vec<MovedRun>, Trouble> {
         let mut left = Vec::new();
         for before in runs {
             let run = run_of(day, before);
@@ -222,6 +222,7 @@ impl Rewrite<'_> {
             let removal = Removal {
                 lists: self.lists.iter().filter(is_concerned).cloned().collect(),
                 tenants: expired.copied().collect(),
+                ..Removal::default()
             };
             let after = match removal.lists.is_empty() && removal.tenants.is_empty() {
                 true => None,

@@ -2,8 +2,9 @@
 //! one change names and shows it. Until then nothing has happened but objects that nobody needs. What follows is as on the disks: the
 //! time to undo it is counted by `keeping`, and `rewrite` drops the edition that is left over.
 
-use super::home::{AtHome, Note, write_note};
+use super::home::AtHome;
 use super::ledger::Agreed;
+use super::marker::JobId;
 use super::sweep::Swept;
 use super::{NodeBucket, Trouble, moved_run, run_of, runs_seen};
 use crate::bucket::Bucket;
@@ -77,7 +78,7 @@ impl NodeBucket {
             return Ok(());
         };
         let home = self.at_home(bucket).await?;
-        let job @ Note { generation, token } = home.next_job();
+        let job @ JobId { generation, token } = home.next_job();
         let begin = BucketChange::BeginThinning { generation, token, day };
         self.ledger.change(begin).await?;
         let outcome = self.thin(bucket, &home, job, day, rules).await;
@@ -94,11 +95,11 @@ impl NodeBucket {
         &self,
         bucket: &Bucket,
         home: &AtHome,
-        job: Note,
+        job: JobId,
         day: u32,
         rules: &KeepRules,
     ) -> Result<(), Trouble> {
-        write_note(bucket, &home.folder, job).await?;
+        self.lease.record_job(bucket, &home.folder, job).await?;
         // Only now: no run changes while the job runs.
         let days = &self.ledger.newest().await?.days;
         let (generation, begun) = (job.generation, Instant::now());
@@ -107,7 +108,9 @@ impl NodeBucket {
             if !self.is_wanted(generation, rules).await? {
                 return Err(Trouble::Other("the attempt was given up".to_owned()));
             }
-            let beside = runs_seen(days, None, |of| of.abs_diff(day) == 1, Some(&whole.slots));
+            // A trace is kept whole if it goes on in another run: on the next day, or on the same one after a merge.
+            let mut beside = runs_seen(days, None, |other| other.abs_diff(day) <= 1, Some(&whole.slots));
+            beside.retain(|run| run.manifest != whole.manifest);
             let run = (bucket.thin(&self.engine, &run_of(day, whole), &beside, rules, &writer)).await?;
             runs.extend((run.spans > 0).then(|| moved_run(run, whole.slots.clone())));
             self.engine.hit(Failpoint::BucketEditionWritten)?;

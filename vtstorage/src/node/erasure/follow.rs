@@ -95,7 +95,8 @@ impl NodeEraser {
         let mut unordered = BTreeMap::new();
         loop {
             if let Some(agreed) = self.ledger.agreed() {
-                let is_pending = |of: &&Erasure| self.is_on_disk(of) || self.awaits_bucket(of);
+                let is_pending =
+                    |of: &&Erasure| self.is_on_disk(of) || self.awaits_bucket(of) || self.is_out_of_reach(of);
                 gauge!("vt_erasures_pending").set(agreed.erasures.in_force().filter(is_pending).count() as f64);
                 gauge!("vt_erasures_in_force").set(agreed.erasures.in_force().count() as f64);
                 let ended = self.ended(&agreed.erasures, &mut unordered);
@@ -149,7 +150,8 @@ impl NodeEraser {
         }
         agreed.erasures.in_force().find_map(|erasure| {
             let is_done = erasure.stage == ErasureStage::Erasing && live.iter().all(|id| erasure.done_by.contains(id));
-            match (is_done, erasure.is_past(agreed.first_day)) {
+            let is_over = erasure.is_past(agreed.first_day) && !self.is_out_of_reach(erasure);
+            match (is_done, is_over) {
                 (true, _) => Some(ErasureChange::Finish(erasure.order.id)),
                 (false, true) => Some(ErasureChange::Expire(erasure.order.id)),
                 (false, false) => None,

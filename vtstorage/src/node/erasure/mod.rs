@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use common::cluster::{
     ClusterState, Eraser, Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureProgress, ErasureReport, ErasureStep,
+    Ownership,
 };
 use common::contract::{QueryError, WriteError};
 use common::erasure::{ErasureList, sha256};
@@ -73,15 +74,34 @@ impl NodeEraser {
             return;
         }
         let days = self.engine.bucket_days();
-        let folders: Vec<&str> = days.foreign_folders(&erasure.order.days).into_iter().collect();
-        if !folders.is_empty() {
-            let left = format!(
-                "no query finds it, but it may still be in another store's folder of the bucket, which is never changed: {}",
-                folders.join(", ")
-            );
-            let said = progress.trouble.take().into_iter().chain([left]);
-            progress.trouble = Some(said.collect::<Vec<_>>().join("; "));
+        let folders: Vec<&str> = days.folders_out_of_reach(erasure).into_iter().collect();
+        if folders.is_empty() {
+            return;
         }
+        // The state counts it as done, so that days go on moving. Operators are told the truth.
+        progress.step = ErasureStep::Hidden;
+        let is_claimed = |folder: &&str| {
+            let predecessor = days.predecessors.get(*folder);
+            predecessor.is_some_and(|predecessor| predecessor.ownership > Ownership::Foreign)
+        };
+        progress.needs_takeover = !folders.iter().all(is_claimed);
+        let left = if progress.needs_takeover {
+            Some(format!(
+                "no query finds it, but it is still in objects of another store's folder in the bucket: {}. If that store is gone \
+                 for good, run `vtctl bucket take-over`. If it runs, erase it there too",
+                folders.join(", ")
+            ))
+        } else {
+            self.engine.bucket_report().and_then(|report| report.trouble)
+        };
+        let said: Vec<String> = progress.trouble.take().into_iter().chain(left).collect();
+        progress.trouble = (!said.is_empty()).then(|| said.join("; "));
+    }
+
+    /// True if objects that this store cannot delete may still have the erased spans.
+    fn is_out_of_reach(&self, erasure: &Erasure) -> bool {
+        let days = self.engine.bucket_days();
+        !days.folders_out_of_reach(erasure).is_empty()
     }
 
     /// Refuses reads while an order counts as done and this node has not done it.

@@ -125,7 +125,7 @@ fn only_days_that_the_store_has_nothing_of_are_adopted() {
     assert_eq!([99, 100, 101].map(|day| days.may_adopt(day, "a")), [true, false, false]);
     days.apply(&home("b"), &facts(11)).unwrap();
     assert!(days.may_adopt(100, "a") && !days.may_adopt(100, "c"));
-    assert_eq!(days.foreign_folders(&[100].into()), ["a"].into());
+    assert!(days.is_foreign(&days.days[&100]));
 }
 
 /// Days 100 to 102 are in the bucket, and the disks have the last two.

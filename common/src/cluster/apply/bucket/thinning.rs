@@ -4,7 +4,9 @@
 //! so can the whole one of a day that is final.
 
 use super::{BucketFacts, given_up, not_there};
-use crate::cluster::{BucketChange, BucketDays, BucketTask, Keeping, ThinStage, ThinnedDay, ThinnedRuns};
+use crate::cluster::{
+    BucketChange, BucketDays, BucketTask, Keeping, RecoveryChange, ThinStage, ThinnedDay, ThinnedRuns,
+};
 use crate::date::Date;
 use crate::ids::Epoch;
 
@@ -49,6 +51,7 @@ impl Keeping {
                 }
             }
             BucketChange::Rewind => self.left_before = days.moved_before,
+            BucketChange::Recover(RecoveryChange::Adopt(adoption)) => self.follow_adoption(adoption),
             _ => {}
         }
     }

@@ -218,7 +218,7 @@ fn another_server_adopts_the_days_and_changes_none() {
         said.stderr.contains(&folder),
         "it says where the spans still are: {said:?}"
     );
-    is_erased(&server).unwrap();
+    assert!(is_erased(&server).is_err() && said.stderr.contains("vtctl bucket take-over"));
     assert_eq!(count(&server), Ok(spans - 3));
     order(&server, "settings retention=1d");
     order(&server, "settings bin=empty");

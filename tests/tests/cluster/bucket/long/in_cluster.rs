@@ -6,7 +6,7 @@ use tests::cluster::Layout;
 use vtstorage::engine::store::Failpoint;
 
 /// A cluster with all days on its disks.
-fn filled(days: &Days, folder: &Path) -> (Cluster, Layout, Answers) {
+pub(super) fn filled(days: &Days, folder: &Path) -> (Cluster, Layout, Answers) {
     let mut layout = joined::layout().with_secret(folder);
     layout.storage_flags.push("--retentionPeriod=30d".to_owned());
     let cluster = layout.clone().start();

@@ -1,6 +1,7 @@
 //! A store that is alone, with a folder for a bucket. The tests make its rounds themselves, and look at all spans after each.
 
 mod losses;
+mod restores;
 mod room;
 mod thinning;
 
@@ -11,8 +12,8 @@ use crate::engine::store::{Engine, Environment, Failpoints};
 use crate::node::snapshots::Snapshots;
 use crate::node::{NodeEraser, NodeKeeper};
 use common::cluster::{
-    Eraser as _, ErasureId, ErasureOrder, ErasureStep, KeepOrder, KeepRule, KeepRules, Keeper as _, RuleTenants,
-    ThinStage,
+    Eraser as _, ErasureId, ErasureOrder, ErasureStep, KeepOrder, KeepRule, KeepRules, Keeper as _, Predecessor,
+    RuleTenants, ThinStage,
 };
 use common::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource as _};
 use common::date::Date;
@@ -126,6 +127,32 @@ fn rules(full_days: u32) -> KeepOrder {
     }))
 }
 
+fn flags(root: &Path, local_copy: &str) -> OldDaysConfig {
+    OldDaysConfig {
+        bucket: BucketConfig {
+            bucket_url: Some(format!("file://{}", root.join("bucket").display())),
+            ..BucketConfig::default()
+        },
+        bucket_after: Some("2d".parse().unwrap()),
+        bucket_local_copy_period: Some(local_copy.parse().unwrap()),
+        bucket_lease_period: Some("1s".parse().unwrap()),
+        bucket_adopt: None,
+    }
+}
+
+/// All files below a folder.
+fn files_below(folder: &Path) -> BTreeSet<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten();
+    let below = |path: PathBuf| {
+        if path.is_dir() {
+            files_below(&path)
+        } else {
+            [path].into()
+        }
+    };
+    entries.flat_map(|entry| below(entry.unwrap().path())).collect()
+}
+
 struct Store {
     engine: Arc<Engine>,
     keeper: Arc<NodeKeeper>,
@@ -141,17 +168,12 @@ struct Store {
 impl Store {
     /// With its data in the folder `name` of `root`, and the bucket beside that.
     async fn open(root: &Path, name: &str, local_copy: &str, failpoints: Failpoints) -> Self {
+        Self::open_with_flags(root, name, &flags(root, local_copy), failpoints).await
+    }
+
+    async fn open_with_flags(root: &Path, name: &str, flags: &OldDaysConfig, failpoints: Failpoints) -> Self {
         let (path, bucket) = (root.join(name), root.join("bucket"));
         std::fs::create_dir_all(&bucket).unwrap();
-        let flags = OldDaysConfig {
-            bucket: BucketConfig {
-                bucket_url: Some(format!("file://{}", bucket.display())),
-                ..BucketConfig::default()
-            },
-            bucket_after: Some("2d".parse().unwrap()),
-            bucket_local_copy_period: Some(local_copy.parse().unwrap()),
-            bucket_adopt: None,
-        };
         let environment = Environment {
             failpoints,
             ..environment()
@@ -160,7 +182,7 @@ impl Store {
         let keeper = NodeKeeper::alone(engine.clone());
         let snapshots = Arc::new(Snapshots::new(&path, engine.clone(), None));
         let eraser = NodeEraser::alone(engine.clone(), snapshots).await.unwrap();
-        let named = NamedBucket::open(&flags, &path).unwrap();
+        let named = NamedBucket::open(flags, &path).unwrap();
         let node = NodeBucket::alone(named, engine.clone(), keeper.clone()).unwrap();
         let mut tasks = JoinSet::new();
         tasks.spawn(keeper.clone().follow());
@@ -233,6 +255,38 @@ impl Store {
             }
             assert!(Instant::now() < deadline, "{checked:?}");
         }
+    }
+
+    /// Makes rounds until it holds, while queries may fail or lack spans.
+    async fn recover_until(&mut self, holds: impl AsyncFn(&Self) -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let outcome = self.round().await;
+            if outcome.is_ok() && holds(self).await {
+                return;
+            }
+            assert!(
+                Instant::now() < deadline,
+                "{outcome:?}, {:?}",
+                self.engine.bucket_days()
+            );
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    async fn until_adopted(&mut self) {
+        let is_adopted = async |store: &Self| {
+            let days = store.engine.bucket_days();
+            let is_listed = |known: &Predecessor| known.listed.is_some() || known.is_writable();
+            !days.predecessors.is_empty()
+                && days.predecessors.values().all(is_listed)
+                && days.to_adopt(0).next().is_none()
+        };
+        self.recover_until(is_adopted).await;
+    }
+
+    fn folder(&self) -> String {
+        self.engine.bucket_days().home.clone().unwrap().folder
     }
 
     async fn until_moved(&mut self) {
@@ -309,8 +363,7 @@ impl Store {
 
     /// The files of a kind in the folder of a day.
     fn files(&self, day: u32, kind: &str) -> Vec<PathBuf> {
-        let folder = self.engine.bucket_days().home.clone().unwrap().folder;
-        let entries = std::fs::read_dir(self.bucket.join(folder).join(Date(day).to_string()));
+        let entries = std::fs::read_dir(self.bucket.join(self.folder()).join(Date(day).to_string()));
         let paths = entries.into_iter().flatten().map(|entry| entry.unwrap().path());
         paths.filter(|path| path.extension().unwrap() == kind).collect()
     }
@@ -354,6 +407,16 @@ impl Store {
         self.eraser.order(order).await.unwrap();
         let all = expected(&[]).into_iter();
         self.gone.extend(all.filter(|of| of.0 == tenant && ids.contains(&of.1)));
+    }
+
+    async fn until_erasure_needs_takeover(&mut self) {
+        let needs_takeover = async |store: &Self| {
+            let report = store.eraser.report().await.unwrap();
+            report.progress[&ErasureId(1)].needs_takeover
+        };
+        self.recover_until(needs_takeover).await;
+        assert!(!self.is_erased().await);
+        self.check().await;
     }
 
     async fn is_erased(&self) -> bool {

@@ -20,7 +20,7 @@ async fn rules_that_come_later_thin_days_which_can_be_undone_and_an_erasure_beat
     store.until_thinned(&DUE).await;
     assert!(expected(&DUE).len() < expected(&[]).len() * 9 / 10);
     let (record, moved) = (store.engine.keeping().days[&FIRST], store.engine.bucket_days());
-    let size = moved.days[&FIRST].size(Some(&record));
+    let size = moved.days[&FIRST].size(Some(&record), false);
     assert_eq!(record.spans_before, moved.days[&FIRST].spans());
     assert!(size.spans == record.spans_after && size.spans < record.spans_before && size.hidden_bytes > 0);
 
