@@ -29,8 +29,10 @@ impl Level {
     pub const KEEPING: Self = Self(8);
     /// Days can be moved to a bucket.
     pub const BUCKET: Self = Self(9);
+    /// Recovery: bucket ownership, cluster-wide lifecycle settings.
+    pub const RECOVERY: Self = Self(10);
     /// What this program understands.
-    pub const NEWEST: Self = Self::BUCKET;
+    pub const NEWEST: Self = Self::RECOVERY;
 }
 
 impl Default for Level {
