@@ -23,6 +23,7 @@ mod testing;
 pub use apply::apply;
 pub use apply::bucket::BucketFacts;
 pub use apply::keeping::KeepFacts;
+pub use apply::reopen::ReopenError;
 pub use calls::digest::SlotDigest;
 pub use calls::eraser::{Eraser, ErasureProgress, ErasureReport, ErasureStep};
 pub use calls::figures::{BinFigures, StoreFigures};
@@ -54,8 +55,11 @@ pub use state::erasure::{Erasure, ErasureChange, ErasureId, ErasureOrder, Erasur
 pub use state::event::{Applied, Event};
 pub use state::flagged::Flagged;
 pub use state::keep_rules::{KeepRule, KeepRules, RuleTenants};
-pub use state::keeping::{Closing, KeepChange, KeepOrder, Keeping, Made, Making, Tally, ThinStage, ThinnedDay};
+pub use state::keeping::{
+    Closing, KeepChange, KeepOrder, Keeping, Made, Making, Reopening, Tally, ThinStage, ThinnedDay,
+};
 pub use state::level::Level;
+pub use state::lifecycle::{EffectiveSetting, LifecycleBlocker, LifecycleFlags, TieringSchedule};
 pub use state::member::{Mark, Member, MemberState, NewMember};
 pub use state::members_key::{AgreedKey, MembersKey};
 pub use state::part::Part;

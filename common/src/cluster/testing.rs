@@ -342,8 +342,9 @@ pub(super) fn finish(world: &mut World) {
     for _ in 0..200 {
         world.lead();
         world.seal();
-        if world.copies().left() == 0 {
-            assert!(world.copies().are_complete(), "{:?}", world.copies());
+        let copies = world.copies();
+        if copies.left() == 0 {
+            assert!(copies.are_complete() || !copies.lost.is_empty(), "{copies:?}");
             return;
         }
         while world.nth_transfer(0).is_some() {
@@ -353,15 +354,7 @@ pub(super) fn finish(world: &mut World) {
             world.check_reads();
         }
     }
-    let state = world.state();
-    let lost = |slot| {
-        state
-            .placement
-            .history(slot)
-            .iter()
-            .any(|entry| entry.replicas.is_empty())
-    };
-    assert!((0..SLOTS).map(Slot).any(lost), "moves do not end: {state:?}");
+    panic!("moves do not end: {:?}", world.state());
 }
 
 /// Makes a cluster of nodes 1 to `nodes` in which everything lies where it belongs.

@@ -4,8 +4,8 @@ use super::messages::{id_of, id_to};
 use super::proto::{self, StateFrame};
 use super::tenant_messages::{listed_of, listed_to};
 use crate::cluster::{
-    ClusterId, ClusterState, Duty, Incarnation, Keeping, Level, Mark, Member, MemberState, NodeId, Placement,
-    PlacementEntry, Settings,
+    BucketDays, ClusterId, ClusterState, Duty, Incarnation, Keeping, Level, Mark, Member, MemberState, NodeId,
+    Placement, PlacementEntry, Settings,
 };
 use crate::ids::Epoch;
 
@@ -50,7 +50,7 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         erasures: _,
         tenants,
         keeping,
-        bucket: _,
+        bucket,
     } = state;
     let Settings {
         replication_factor,
@@ -76,6 +76,8 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         level: if *level > Level::FIRST { level.0 } else { 0 },
         tenants: listed_to(tenants),
         closed_before: keeping.closed_before(),
+        // Correcting a clock may have lowered `read_before` since the loss.
+        bucket_only_before: bucket.bucket_only_before.min(bucket.read_before),
     }
 }
 
@@ -96,6 +98,7 @@ fn member_message(member: &Member) -> proto::Member {
         asked: _,
         hint_holders: _,
         life: _,
+        lifecycle: _,
     } = member;
     proto::Member {
         id: id.0,
@@ -153,7 +156,11 @@ fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
         members_key: None,
         erasures: Default::default(),
         tenants: listed_of(&state.tenants).into(),
-        bucket: Default::default(),
+        bucket: BucketDays {
+            bucket_only_before: state.bucket_only_before,
+            ..BucketDays::default()
+        }
+        .into(),
         keeping: Keeping::closed(state.closed_before).into(),
     })
 }
@@ -204,6 +211,7 @@ fn member_of(member: proto::Member) -> Result<Member, &'static str> {
         asked: Default::default(),
         hint_holders: None,
         life: 0,
+        lifecycle: None,
     })
 }
 

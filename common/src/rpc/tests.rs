@@ -227,6 +227,7 @@ prop_compose! {
             asked: Default::default(),
             hint_holders: None,
             life: 0,
+            lifecycle: None,
         }
     }
 }

@@ -189,13 +189,16 @@ impl Keeping {
         if facts.today.is_none_or(|today| before >= today) {
             return Err("a day takes spans for a day after its end".to_owned());
         }
+        if let Some(until) = facts.today.and_then(|today| self.closing_pause(today)) {
+            return Err(format!("the closing of partitions is paused until {}", Date(until)));
+        }
         // Hints for a node whose disk turns out to be lost are written under the epoch of then, which must still take their days.
         facts.holders.as_ref().map_err(Clone::clone)?;
         self.add_closing(facts.next_epoch, before);
         Ok(())
     }
 
-    fn add_closing(&mut self, from: Epoch, before: u32) {
+    pub(super) fn add_closing(&mut self, from: Epoch, before: u32) {
         self.closings.retain(|closing| closing.from != from);
         self.closings.push(Closing { from, before });
     }
@@ -324,6 +327,7 @@ impl Keeping {
             making: None,
             attempts: own.attempts.max(1),
             uneven: SlotSet::new(),
+            closing_paused_until: self.closing_paused_until,
         };
         Ok(())
     }

@@ -34,6 +34,10 @@ impl Command {
             Self::AgeBin(_) | Self::EmptyBin { .. } => false,
             // An operator would be asked about flags that the node no longer has.
             Self::TellFlags { .. } | Self::AskLimit { .. } => false,
+            // The node may have been restarted with longer periods by then.
+            Self::ReportLifecycle { .. } => false,
+            // The administrator was told that it failed.
+            Self::ReopenPartitions(_) => false,
             // Whoever ordered or withdrew it was told that it failed.
             Self::Erase(_) => false,
             // The same of a retention or a quota, and the tenant may store less by now.

@@ -7,10 +7,12 @@ mod erasures;
 pub(super) mod keeping;
 mod late;
 mod lost;
+mod lost_tiered;
 mod marks;
 mod members_key;
 #[cfg(test)]
 mod released_tests;
+pub(super) mod reopen;
 mod reunion;
 mod settings;
 #[cfg(test)]
@@ -46,6 +48,7 @@ pub fn apply(state: &mut Option<ClusterState>, command: &Command) -> Result<Appl
                 events.extend(transfers::settle(state));
                 keeping::settle(state, &events);
                 bucket::settle(state, &events);
+                lost_tiered::settle(state, &events);
             }
             state.version += u64::from(!events.is_empty());
             if events.iter().any(|event| matches!(event, Event::Placed(_))) {
@@ -131,6 +134,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Ref
         Command::SetRetention { seconds } => settings::set_retention(state, *seconds),
         Command::ReportFlags { node, flags, restarted } => settings::report_flags(state, *node, *flags, *restarted),
         Command::TellFlags { node, given, restarted } => settings::tell_flags(state, *node, *given, *restarted),
+        Command::ReportLifecycle { node, flags } => settings::report_lifecycle(state, *node, *flags),
+        Command::ReopenPartitions(reopening) => reopen::reopen(state, *reopening),
         Command::AskLimit { node, asked } => settings::ask_limit(state, *node, *asked),
         Command::AcceptLimit(limit) => Ok(settings::accept_limit(state, *limit)),
         Command::AgeBin(time) => Ok(days::change_bin(state, |bin| bin.age(*time))),

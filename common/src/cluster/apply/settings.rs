@@ -4,7 +4,8 @@ use super::days;
 use crate::cluster::state::event::{Event, when};
 use crate::cluster::state::refused::{Refused, known, member_mut};
 use crate::cluster::{
-    AskedLimit, ClusterState, DiskLimit, Flagged, GivenFlags, Level, NodeId, Settings, SettingsOfFlags, TakenFromFlags,
+    AskedLimit, ClusterState, DiskLimit, Flagged, GivenFlags, Level, LifecycleFlags, NodeId, Settings, SettingsOfFlags,
+    TakenFromFlags,
 };
 
 pub(super) fn check(settings: &Settings) -> Result<(), Refused> {
@@ -122,6 +123,15 @@ pub(super) fn tell_flags(
     let mut events = vec![Event::FlagsReported(node)];
     events.extend(replace(state, &settings)?);
     Ok(events)
+}
+
+pub(super) fn report_lifecycle(
+    state: &mut ClusterState,
+    node: NodeId,
+    flags: LifecycleFlags,
+) -> Result<Vec<Event>, Refused> {
+    let previous = member_mut(state, node)?.lifecycle.replace(flags);
+    Ok(when(previous != Some(flags), Event::FlagsReported(node)))
 }
 
 /// A node's disk exceeds a limit that it has not lived with, or no longer.

@@ -107,7 +107,9 @@ pub fn copies(state: &ClusterState, reports: &Reports) -> Copies {
                 found.unreadable.insert(slot);
             }
             if entry.replicas.is_empty() {
+                // There is nothing to copy from, so nobody should wait for these replicas.
                 found.lost.insert(slot);
+                continue;
             }
             let left = entry.misplaced(owners).max(wanted.owners_to_find);
             let kept = entry.replicas.iter().filter(|node| !is_given_up(state, **node)).count();

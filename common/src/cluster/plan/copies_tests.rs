@@ -172,6 +172,7 @@ fn a_loss_is_named_and_holds_nobody_up() {
     let loss = world.copies();
     assert!(!loss.lost.is_empty() && !loss.are_complete());
     assert_eq!(loss.lost, loss.unreadable);
+    assert_eq!(loss.left(), 0, "no replica of lost spans can be made");
     assert!(refills(&world).is_empty(), "there is nothing that could be fetched");
     world.run(&Command::AcceptLoss).unwrap();
     assert!(world.copies().lost.is_empty());

@@ -47,7 +47,7 @@ pub fn plan_moves(state: &ClusterState, limits: MoveLimits, usable: impl Fn(Node
             let missing = || owners.iter().filter(|owner| !entry.replicas.contains(owner)).copied();
             let surplus = || entry.replicas.iter().filter(|node| !owners.contains(node)).copied();
             let wrong = entry.misplaced(owners);
-            if wrong == 0 || is_running(state, slot, epochs) {
+            if wrong == 0 || entry.replicas.is_empty() || is_running(state, slot, epochs) {
                 continue;
             }
             if epochs.1 > state.sealed {

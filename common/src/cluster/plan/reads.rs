@@ -49,7 +49,9 @@ impl Extent {
         }
     }
 
-    fn within(&self, slots: &SlotSet) -> Self {
+    /// The same epochs of only these slots.
+    #[must_use]
+    pub fn within(&self, slots: &SlotSet) -> Self {
         let ranges = self.ranges.iter().map(|range| ExtentRange {
             epochs: range.epochs,
             slots: range.slots.intersection(slots),

@@ -2,7 +2,8 @@
 
 use crate::cluster::{
     AskedLimit, BinTime, BucketChange, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, KeepChange, Level,
-    MembersKey, Move, NewMember, NodeId, Owners, Part, Settings, SettingsOfFlags, SlotSet, TenantChange,
+    LifecycleFlags, MembersKey, Move, NewMember, NodeId, Owners, Part, Reopening, Settings, SettingsOfFlags, SlotSet,
+    TenantChange,
 };
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
@@ -107,6 +108,10 @@ pub enum Command {
         /// As in [`Self::ReportFlags`]
         restarted: bool,
     },
+    /// A member reports the flags from which the trash period and the tiering schedule are derived.
+    ReportLifecycle { node: NodeId, flags: LifecycleFlags },
+    /// An administrator makes read-only partitions writable again, and pauses the closing of partitions.
+    ReopenPartitions(Reopening),
     /// A member's disk exceeds a limit of its flags that it has not lived with so far: it waits for an operator. Or that is over.
     AskLimit { node: NodeId, asked: Option<AskedLimit> },
     /// An operator accepts that days are deleted for this limit, on all nodes that ask for it.
@@ -216,6 +221,7 @@ impl Command {
             Self::Tenant(_) => Level::TENANTS,
             Self::Keep(_) => Level::KEEPING,
             Self::Bucket(_) => Level::BUCKET,
+            Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => Level::RECOVERY,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }

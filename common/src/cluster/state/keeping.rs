@@ -25,6 +25,18 @@ pub struct Keeping {
     pub attempts: u64,
     /// Slots whose replicas have made different things of the day that is next. They fetch from each other before they try again
     pub uneven: SlotSet,
+    /// No partition is closed before this day begins: see [`Reopening`]
+    #[serde(default)]
+    pub closing_paused_until: Option<u32>,
+}
+
+/// An administrator's request to accept spans of old days again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Reopening {
+    /// The first partition that is to be writable
+    pub from: u32,
+    /// Closing resumes on this day. Without the pause, partitions that are due would be closed again at once
+    pub pause_until: u32,
 }
 
 /// What is written under an epoch, and under later ones, has no spans of some days. Not a clock decides but the epoch of a write, so
@@ -166,7 +178,12 @@ impl Keeping {
         self.closings.last().map_or(0, |closing| closing.before)
     }
 
-    /// The same for what is written under an epoch.
+    /// The day on which closing resumes, if an administrator has paused it.
+    pub fn closing_pause(&self, today: u32) -> Option<u32> {
+        self.closing_paused_until.filter(|until| today < *until)
+    }
+
+    /// As [`Self::closed_before`], for what is written under an epoch.
     pub fn closed_at(&self, epoch: Epoch) -> u32 {
         let mut newest_first = self.closings.iter().rev();
         newest_first.find(|of| of.from <= epoch).map_or(0, |of| of.before)

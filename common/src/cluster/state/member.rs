@@ -1,6 +1,6 @@
 //! A storage node as the cluster knows it.
 
-use crate::cluster::{Asked, GivenFlags, Incarnation, NodeId, SettingsOfFlags};
+use crate::cluster::{Asked, GivenFlags, Incarnation, LifecycleFlags, NodeId, SettingsOfFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -66,6 +66,9 @@ pub struct Member {
     /// How often it has noticed that its disk was put back to an earlier state. A matter of the storage nodes: others see none
     #[serde(default)]
     pub life: u64,
+    /// `None` until it has reported them. Only storage nodes see them
+    #[serde(default)]
+    pub lifecycle: Option<LifecycleFlags>,
 }
 
 /// A node that becomes a member.
@@ -98,6 +101,7 @@ impl From<NewMember> for Member {
             asked: Asked::default(),
             hint_holders: None,
             life: 0,
+            lifecycle: None,
         }
     }
 }

@@ -10,6 +10,7 @@ pub(super) mod flagged;
 pub(super) mod keep_rules;
 pub(super) mod keeping;
 pub(super) mod level;
+pub(super) mod lifecycle;
 pub(super) mod member;
 pub(super) mod members_key;
 pub(super) mod part;

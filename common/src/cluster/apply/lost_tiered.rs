@@ -1,0 +1,111 @@
+//! Keeps partitions in the bucket complete when all replicas of some slots are lost. Pure, as all of [`crate::cluster::apply`].
+//!
+//! The newest partition in the bucket is normally read from the disks. After a loss only the bucket has all of it.
+
+use crate::cluster::{BucketDays, BucketFacts, ClusterState, Event, Level};
+use std::sync::Arc;
+
+/// Runs after every command that has changed the state.
+pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
+    let moved_before = state.bucket.moved_before;
+    let is_settled = state.bucket.bucket_only_before == moved_before && state.bucket.read_before >= moved_before;
+    // Members of earlier releases must reach the same state.
+    if state.level < Level::RECOVERY || is_settled {
+        return;
+    }
+    let mut entries = state.placement.slots.iter().flatten();
+    // A forced recovery records its losses without a command, and the next command may already accept them.
+    let has_loss = events.contains(&Event::LossAccepted) || entries.any(|entry| entry.replicas.is_empty());
+    if has_loss {
+        let facts = BucketFacts::of(state);
+        let bucket = Arc::make_mut(&mut state.bucket);
+        bucket.read_from_bucket(moved_before, &facts);
+        bucket.bucket_only_before = moved_before;
+    }
+}
+
+impl BucketDays {
+    /// The disks may release earlier partitions. After a loss they keep the newest moved one, although queries no longer read it
+    /// there: downsampling the next partition needs it to recognise traces that cross midnight.
+    pub fn releasable_before(&self) -> u32 {
+        if self.bucket_only_before == self.moved_before {
+            self.read_before.min(self.moved_before.saturating_sub(1))
+        } else {
+            self.read_before
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{
+        BucketChange, ClusterId, Command, DayOrigin, Incarnation, MovedDay, NewMember, NodeId, Placement, Settings,
+        apply,
+    };
+
+    const NEWEST_MOVED: u32 = 20_000;
+
+    fn member(id: u64, incarnation: u128) -> NewMember {
+        NewMember {
+            id: NodeId(id),
+            addr: format!("n{id}:1"),
+            zone: String::new(),
+            incarnation: Incarnation(incarnation),
+        }
+    }
+
+    /// Two nodes hold the only slot. The disks of the first `lost_disks` of them are replaced.
+    fn after_losing(lost_disks: u64, level: Level) -> Option<ClusterState> {
+        let settings = Settings {
+            replication_factor: 2,
+            slots: 1,
+            retention_seconds: 1,
+        };
+        let mut state = Some(ClusterState {
+            level,
+            members: [1, 2].map(|id| (NodeId(id), member(id, 1).into())).into(),
+            placement: Placement::new(vec![vec![NodeId(1), NodeId(2)]]),
+            bucket: Arc::new(BucketDays {
+                days: [(NEWEST_MOVED, MovedDay::new(Vec::new(), DayOrigin::Own))].into(),
+                moved_before: NEWEST_MOVED + 1,
+                read_before: NEWEST_MOVED,
+                ..BucketDays::default()
+            }),
+            ..ClusterState::new(ClusterId(1), settings)
+        });
+        for id in 1..=lost_disks {
+            let replaced = Command::UpdateMember {
+                member: member(id, 2),
+                last_day: NEWEST_MOVED + 9,
+            };
+            apply(&mut state, &replaced).unwrap();
+        }
+        state
+    }
+
+    fn is_read_from_bucket(state: Option<&ClusterState>) -> bool {
+        state.unwrap().bucket.read_before > NEWEST_MOVED
+    }
+
+    #[test]
+    fn the_newest_moved_partition_is_read_from_the_bucket_after_a_loss() {
+        assert!(!is_read_from_bucket(after_losing(1, Level::RECOVERY).as_ref()));
+        assert!(!is_read_from_bucket(after_losing(2, Level::BUCKET).as_ref()));
+        let mut state = after_losing(2, Level::RECOVERY);
+        assert!(is_read_from_bucket(state.as_ref()));
+        apply(&mut state, &Command::AcceptLoss).unwrap();
+        assert!(is_read_from_bucket(state.as_ref()));
+        assert_eq!(state.unwrap().bucket.releasable_before(), NEWEST_MOVED);
+    }
+
+    #[test]
+    fn the_incomplete_copy_on_the_disks_never_replaces_the_one_in_the_bucket() {
+        let move_again = Command::Bucket(BucketChange::MoveAgain {
+            day: NEWEST_MOVED,
+            why: String::new(),
+        });
+        assert!(apply(&mut after_losing(1, Level::RECOVERY), &move_again).is_ok());
+        assert!(apply(&mut after_losing(2, Level::RECOVERY), &move_again).is_err());
+    }
+}
