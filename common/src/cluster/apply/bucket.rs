@@ -232,7 +232,7 @@ impl BucketDays {
         self.read_from_bucket(self.moved_before - 1, facts);
     }
 
-    fn read_from_bucket(&mut self, before: u32, facts: &BucketFacts) {
+    pub(super) fn read_from_bucket(&mut self, before: u32, facts: &BucketFacts) {
         if before > self.read_before {
             self.earlier.entry(facts.version).or_insert(self.read_before);
             self.read_before = before;
@@ -263,7 +263,7 @@ impl BucketDays {
     }
 
     /// This day and later ones count as not moved. The disks have them, unless they are adopted or have no spans.
-    fn take_back(&mut self, from: u32, facts: &BucketFacts) {
+    pub(super) fn take_back(&mut self, from: u32, facts: &BucketFacts) {
         if from >= self.moved_before {
             return;
         }

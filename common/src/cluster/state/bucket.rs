@@ -23,6 +23,9 @@ pub struct BucketDays {
     pub read_before: u32,
     /// The disks keep no earlier day
     pub on_disks_from: u32,
+    /// Replicas were lost after earlier partitions had moved: only the bucket has all of their spans. Select nodes see this field
+    #[serde(default)]
+    pub bucket_only_before: u32,
     /// What `read_before` was until each version of the state at which it rose, as far as the disks still have those days
     pub earlier: BTreeMap<u64, u32>,
     /// The last version that was taken out of `earlier`
@@ -288,7 +291,7 @@ impl BucketDays {
     /// Whether the disks have all of a day that is in the bucket.
     pub fn is_on_disks(&self, day: u32) -> bool {
         let is_moved = |of: &MovedDay| !matches!(of.origin, DayOrigin::Adopted(_));
-        day >= self.on_disks_from && self.days.get(&day).is_some_and(is_moved)
+        day >= self.on_disks_from.max(self.bucket_only_before) && self.days.get(&day).is_some_and(is_moved)
     }
 
     /// Where days are moved from after a [`BucketChange::Rewind`], if that does anything. A day in the bucket is not on the disks when
