@@ -122,6 +122,15 @@ fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
     };
     let mut due = stores.spans_by_day(stock);
     due.retain(|day, _| *day < today.saturating_sub(full) && stores.is_to_be_thinned(*day));
+    let first_open = Date(today.saturating_sub(full.saturating_sub(1)));
+    let closing = match stores.keeping().closing_pause(today) {
+        Some(until) => format!(
+            "No day is closed before {} (`vtctl reopen`), and only closed days are thinned.",
+            Date(until)
+        ),
+        None if due.is_empty() => "Days are closed for new spans once there are spans to thin.".to_owned(),
+        None => format!("Spans of days before {first_open} are refused from now on, and each day one more day closes."),
+    };
     let now = match due.values().sum::<u64>() {
         0 => "No stored day is old enough yet.".to_owned(),
         spans => format!(
@@ -138,7 +147,6 @@ fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
     };
     format!(
         "Days are thinned {full} days after their end: what the rules find stays ({names}), and {rest}.\n{now}\n{undo}\n\
-         Spans of days before {} are refused from now on, and each day one more day closes.",
-        Date(today.saturating_sub(full.saturating_sub(1)))
+         {closing}"
     )
 }

@@ -13,7 +13,7 @@ use super::split_recovery::Rival;
 use super::witnesses::{Remembered, Witnesses};
 use common::cluster::{
     AskedLimit, ClusterId, ClusterState, Command, DiskLimit, Erasures, GivenFlags, Incarnation, Member, MemberState,
-    MoveLimits, NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings,
+    MoveLimits, NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings, TieringSchedule,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -75,9 +75,14 @@ pub trait LocalStore: Send + Sync + 'static {
         0
     }
 
-    /// For how long days are to stay in the bin.
+    /// This node's flag for the trash period. See [`ClusterState::trash_period`] for the one in effect.
     fn bin_period(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// This node's flags for tiered storage; `None` without a bucket.
+    fn tiering_schedule(&self) -> Option<TieringSchedule> {
+        None
     }
 
     /// A limit of its disk that would delete days and waits for an operator.

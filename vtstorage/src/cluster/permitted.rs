@@ -15,6 +15,7 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         | Command::SetStopped { .. }
         | Command::ReportFlags { .. }
         | Command::TellFlags { .. }
+        | Command::ReportLifecycle { .. }
         | Command::AskLimit { .. }
         // A write has missed a node, and another one keeps it.
         | Command::Mark { .. }
@@ -37,6 +38,7 @@ pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
         | Command::AcceptLimit(_)
         | Command::KeepAgainFrom(_)
         | Command::EmptyBin { .. }
+        | Command::ReopenPartitions(_)
         | Command::Drain { .. }
         | Command::Remove { .. }
         | Command::Rejoin { .. }

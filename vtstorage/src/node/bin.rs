@@ -1,8 +1,9 @@
 //! What is in the bin, as `/cluster/settings` and `/cluster/status` show it: which days, until when, and the command that brings them
 //! back.
 
+use super::lifecycle::trash_period;
 use crate::engine::store::Engine;
-use common::cluster::{Bin, BinFigures, ClusterState, Lot};
+use common::cluster::{Bin, BinFigures, BinTime, ClusterState, Lot};
 use common::date::Date;
 use common::query::scalar::format_rfc3339;
 use common::time::UnixNanos;
@@ -32,7 +33,16 @@ pub(super) struct Binned {
 pub(super) fn of_cluster(state: &ClusterState, engine: &Engine) -> Vec<Binned> {
     // A cluster keeps a day more than its retention says.
     let yesterday = state.today.unwrap_or(state.oldest_day).saturating_sub(1);
-    all(&state.bin, yesterday, engine)
+    let mut bin = state.bin.clone();
+    if bin.lots().iter().any(|lot| lot.stay.is_none()) {
+        // The leader has not started their time yet. Show the deadline by the cluster's period, not by this node's flag.
+        bin.age(BinTime::new(
+            0,
+            trash_period(Some(state), engine).value,
+            UnixNanos::now(),
+        ));
+    }
+    all(&bin, yesterday, engine)
 }
 
 /// The bin of a store that is alone.

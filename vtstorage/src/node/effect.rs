@@ -1,5 +1,6 @@
 //! What a change of settings does, in words for whoever has to decide.
 
+use super::lifecycle::cited_trash_period;
 use crate::engine::store::{Engine, KEEPS_ALL};
 use common::cluster::{Bin, ClusterState, Level, ListedTenants, MemberState, TenantDays};
 use common::config::Period;
@@ -45,7 +46,7 @@ impl<'a> Stock<'a> {
             first_day: state.oldest_day,
             bin: state.bin.clone(),
             bin_period: match state.level >= Level::BIN {
-                true => engine.bin_period(),
+                true => cited_trash_period(Some(state), engine),
                 false => Period::from_secs(0),
             },
             is_cluster: true,

@@ -4,6 +4,7 @@
 mod answers;
 mod bin;
 mod bucket;
+mod closing_gate;
 mod config;
 mod copies;
 mod effect;
@@ -14,7 +15,9 @@ mod hint_recipients;
 mod in_sync;
 mod internal;
 mod keeping;
+mod lifecycle;
 mod local;
+mod loss_estimate;
 mod move_effects;
 mod moves;
 mod notices;
@@ -280,6 +283,7 @@ impl Node {
             hints: hints.clone(),
             future: Duration::from(config.storage.future_retention),
             max_disk_percent: config.transfers.cluster_max_disk_usage_percent,
+            tiering: bucket.tiering_schedule(),
         };
         let membership = membership(config, given, credentials, disk.clone(), local_store, bound)?;
         let cluster = Arc::new(ClusterNode::start(membership).await?);

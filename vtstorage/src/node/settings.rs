@@ -3,6 +3,7 @@
 use super::answers::{Status, error, from_state, not_done};
 use super::bin::{self, BinOrder};
 use super::effect::{self, Stock};
+use super::lifecycle;
 use super::waiting::{self, Item, ToldWaiting};
 use crate::cluster::{ClusterNode, MOST_COPIES, ProposeError};
 use crate::engine::store::Engine;
@@ -33,17 +34,27 @@ pub(super) fn settings_router() -> Router<Status> {
 
 pub(super) fn settings_json(state: &ClusterState) -> Value {
     let settings = &state.settings;
-    json!({
+    let mut answer = json!({
         "replication_factor": settings.replication_factor,
         "slots": settings.slots,
         "retention_seconds": settings.retention_seconds,
         "today": state.today.map(|day| Date(day).to_string()),
         "kept_from": Date(state.oldest_day).to_string(),
-    })
+    });
+    lifecycle::add_effective_values(&mut answer, state);
+    lifecycle::add_closing(&mut answer, &state.keeping, state.today);
+    answer
+}
+
+/// Flags that have no effect: the retention and replication flags of this node, and the lifecycle flags of any member.
+pub(super) fn differing(flags: GivenFlags, state: &ClusterState) -> Vec<String> {
+    let mut all = differing_own(flags, &state.settings);
+    all.extend(lifecycle::differing_flags(state));
+    all
 }
 
 /// Flags of this node that differ from the cluster's settings.
-pub(super) fn differing(flags: GivenFlags, settings: &Settings) -> Vec<String> {
+fn differing_own(flags: GivenFlags, settings: &Settings) -> Vec<String> {
     let copies = flags
         .replication_factor
         .filter(|copies| *copies != settings.replication_factor);
@@ -97,7 +108,7 @@ impl Told {
         let own = state.member(node).filter(|member| member.given == Some(flags));
         // What waits was said already, with its way out.
         let differing = match own {
-            Some(own) if own.asked.waiting().next().is_none() => differing(flags, settings),
+            Some(own) if own.asked.waiting().next().is_none() => differing_own(flags, settings),
             _ => Vec::new(),
         };
         if differing != self.differing {

@@ -4,6 +4,7 @@
 use super::answers::error;
 use super::bin::{self, BinOrder};
 use super::effect::{Stock, of_retention, sentences};
+use super::lifecycle;
 use super::settings::{NOT_ASKED, day_of, not_kept_from, retention_seconds};
 use super::tenants::TenantKeeper;
 use super::waiting::{Item, ToldWaiting, keeps_all};
@@ -79,13 +80,16 @@ fn settings_json(single: &SingleSettings) -> Value {
     let engine = &single.engine;
     let mut bin = bin::of_single(engine);
     bin.iter_mut().for_each(|days| days.undo.push_str(&single.at));
-    json!({
+    let mut answer = json!({
         "retention_seconds": engine.retention().now,
+        "trash_period_seconds": engine.bin_period().as_duration().as_secs(),
         "today": engine.today().map(|day| Date(day).to_string()),
         "kept_from": Date(engine.first_day_kept()).to_string(),
         "waiting": waiting(single),
         "bin": bin,
-    })
+    });
+    lifecycle::add_closing(&mut answer, &engine.keeping(), engine.today());
+    answer
 }
 
 fn waiting(single: &SingleSettings) -> Vec<Item> {

@@ -2,7 +2,7 @@
 
 use crate::cluster::LocalStore;
 use crate::engine::store::{Engine, HintStore};
-use common::cluster::{AskedLimit, DiskLimit, Erasures, NodeId, Room};
+use common::cluster::{AskedLimit, DiskLimit, Erasures, NodeId, Room, TieringSchedule};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,8 @@ pub(super) struct Store {
     pub(super) future: Duration,
     /// How full its disk may be before others take its slots, in percent
     pub(super) max_disk_percent: u8,
+    /// `None` without a bucket
+    pub(super) tiering: Option<TieringSchedule>,
 }
 
 /// Days since 1970-01-01, UTC, of a time from now.
@@ -71,6 +73,10 @@ impl LocalStore for Store {
 
     fn bin_period(&self) -> Duration {
         self.engine.bin_period().as_duration()
+    }
+
+    fn tiering_schedule(&self) -> Option<TieringSchedule> {
+        self.tiering
     }
 
     fn asked_limit(&self) -> Option<AskedLimit> {

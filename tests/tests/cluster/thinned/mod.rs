@@ -2,6 +2,7 @@
 //! all back.
 
 mod in_bucket;
+mod lifecycle;
 mod long;
 
 use super::{joined, under_load};

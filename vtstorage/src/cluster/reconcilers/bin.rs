@@ -19,7 +19,12 @@ pub(super) struct BinReconciler {
 
 impl BinReconciler {
     pub(super) async fn step(&mut self, core: &Core, state: &ClusterState) {
-        let due = self.next(state.bins(), core.store.bin_period(), UnixNanos::now());
+        let Some(period) = state.trash_period(core.store.bin_period()).confirmed() else {
+            // The wait must not count for partitions that enter the trash meanwhile.
+            self.aged = None;
+            return;
+        };
+        let due = self.next(state.bins(), period, UnixNanos::now());
         if let Some(time) = due
             && let Err(error) = core.proposer.propose(Command::AgeBin(time)).await
         {

@@ -5,7 +5,9 @@ use crate::cluster::core::{Core, LocalStore};
 use crate::cluster::peer::{Calendar, LeaseOutcome, LeaseReply, LeaseRequest, Peer, PeerError};
 use crate::cluster::propose::{ProposeError, address};
 use crate::cluster::reconcilers::others;
-use common::cluster::{ClusterState, Command, Level, Member, NodeId, Report, foreign_on_all, must_drop_days};
+use common::cluster::{
+    ClusterState, Command, Level, LifecycleFlags, Member, NodeId, Report, foreign_on_all, must_drop_days,
+};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -213,6 +215,16 @@ fn news(core: &Core, state: &ClusterState) -> Option<Command> {
         return Some(Command::SetStopped {
             node: core.id(),
             stopped,
+        });
+    }
+    let lifecycle = LifecycleFlags {
+        trash_period: core.store.bin_period(),
+        tiering: core.store.tiering_schedule(),
+    };
+    if state.level >= Level::RECOVERY && known.lifecycle != Some(lifecycle) {
+        return Some(Command::ReportLifecycle {
+            node: core.id(),
+            flags: lifecycle,
         });
     }
     // What the first release has deleted tells how long it kept spans, until there is a day to count from. And while a member

@@ -1,6 +1,7 @@
 //! Flags about which days go to the bucket, and when.
 
 use crate::bucket::BucketConfig;
+use common::cluster::TieringSchedule;
 use common::config::Period;
 use std::time::Duration;
 
@@ -15,11 +16,12 @@ pub struct OldDaysConfig {
     pub bucket: BucketConfig,
 
     /// A day is moved to the bucket so many whole days after its end. From then on it takes no late spans. In a cluster, the
-    /// leader's value holds. Without it: 7d
+    /// longest value among the storage nodes applies. Without it: 7d
     #[arg(long = "bucket.after", value_name = "DAYS")]
     pub bucket_after: Option<Period>,
 
-    /// How long the disks keep their copies of a day after queries have begun to read it from the bucket. Without it: 1h
+    /// How long the disks keep their copies of a day after queries have begun to read it from the bucket. In a cluster, the
+    /// longest value among the storage nodes applies. Without it: 1h
     #[arg(long = "bucket.localCopyPeriod")]
     pub bucket_local_copy_period: Option<Period>,
 
@@ -32,8 +34,8 @@ pub struct OldDaysConfig {
 /// The flags, checked.
 #[derive(Clone, Debug)]
 pub(super) struct Policy {
-    pub(super) after_days: u32,
-    pub(super) local_copy: Duration,
+    /// This node's flags. Decisions use `NodeBucket::schedule`, which is the cluster's
+    pub(super) own_schedule: TieringSchedule,
     pub(super) adopt: Option<String>,
 }
 
@@ -55,8 +57,10 @@ impl OldDaysConfig {
             ));
         }
         Ok(Policy {
-            after_days: self.bucket_after.map_or(Ok(AFTER_DAYS), whole_days)?,
-            local_copy: self.bucket_local_copy_period.map_or(LOCAL_COPY, Duration::from),
+            own_schedule: TieringSchedule {
+                after_days: self.bucket_after.map_or(Ok(AFTER_DAYS), whole_days)?,
+                local_copy_period: self.bucket_local_copy_period.map_or(LOCAL_COPY, Duration::from),
+            },
             adopt: adopt.map(str::to_owned),
         })
     }
@@ -79,7 +83,7 @@ mod tests {
             bucket_after: Some(period.parse().unwrap()),
             ..OldDaysConfig::default()
         };
-        assert_eq!(after("2w").policy(true).unwrap().after_days, 14);
+        assert_eq!(after("2w").policy(true).unwrap().own_schedule.after_days, 14);
         assert!(after("2d").policy(false).unwrap_err().contains("--bucket.url"));
         for period in ["0d", "12h", "36h"] {
             assert!(after(period).policy(true).unwrap_err().contains("whole days"));

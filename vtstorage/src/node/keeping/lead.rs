@@ -1,4 +1,4 @@
-//! The leader has days closed and thinned, and lets the time pass in which they can be undone: by its own uptime, as for the bin.
+//! The leader has days thinned, and lets the time pass in which they can be undone: by its own uptime, as for the bin.
 
 use super::ledger::Agreed;
 use super::{LOOK, NodeKeeper};
@@ -58,25 +58,21 @@ impl NodeKeeper {
         }
     }
 
-    pub(super) fn steps(&self, now: &Agreed) -> [Option<KeepChange>; 3] {
+    pub(super) fn steps(&self, now: &Agreed) -> [Option<KeepChange>; 2] {
         let (keeping, facts) = (&now.keeping, &now.facts);
         // The clock has to say so, too: a new cluster without recent spans begins with an earlier day.
         if keeping.to_reopen(self.engine.now().latest.day()).is_some() {
-            return [Some(KeepChange::Reopen), None, None];
+            return [Some(KeepChange::Reopen), None];
         }
         let finish = days_to_finish(now).find(|day| self.ledger.may_finish(now, *day));
-        // One day more than is thinned: traces go on over midnight.
-        let due_before = facts.today.map_or(0, |today| keeping.due_before(today));
-        let may_close = due_before > 0 && facts.holders.is_ok();
-        let before = Some(due_before + 1).filter(|before| may_close && *before > keeping.closed_before());
         // A store that was alone may have thinned days that its cluster does not know of yet.
         let is_adopted = now.version == 0 || self.engine.own_keeping().is_none();
+        let may_begin = keeping.making.is_none() && is_adopted && self.ledger.trash_period().blocker.is_none();
         let begin = keeping
             .due_day(facts)
-            .filter(|day| keeping.making.is_none() && is_adopted && self.ledger.is_sound(now, *day).is_ok());
+            .filter(|day| may_begin && self.ledger.is_sound(now, *day).is_ok());
         [
             finish.map(|day| KeepChange::Finish { day }),
-            before.map(|before| KeepChange::Close { before }),
             begin.map(|day| KeepChange::Begin { day }),
         ]
     }
@@ -123,9 +119,6 @@ impl Leader {
 
 fn tell(change: &KeepChange) {
     match change {
-        KeepChange::Close { before } => {
-            tracing::info!(before = %Date(*before), "days are closed: they take no more spans");
-        }
         KeepChange::Reopen => tracing::warn!("days were closed by a clock that was ahead: they take spans again"),
         KeepChange::Finish { day } => {
             tracing::info!(day = %Date(*day), "a day is thinned for good: what was not kept is deleted");

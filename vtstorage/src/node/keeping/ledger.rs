@@ -3,7 +3,10 @@
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
 use crate::node::epochs::Epochs;
-use common::cluster::{ClusterState, Command, Copies, Extent, KeepChange, KeepFacts, Keeping, Level, NodeId, Slot};
+use crate::node::lifecycle::trash_period;
+use common::cluster::{
+    ClusterState, Command, Copies, EffectiveSetting, Extent, KeepChange, KeepFacts, Keeping, Level, NodeId, Slot,
+};
 use common::contract::WriteError;
 use common::ids::Epoch;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -78,6 +81,11 @@ impl Ledger {
             None => self.engine.keeping(),
             Some(node) => node.state().map(|state| state.keeping.clone()).unwrap_or_default(),
         }
+    }
+
+    /// How long downsampling can be undone.
+    pub(super) fn trash_period(&self) -> EffectiveSetting<Duration> {
+        trash_period(self.node().and_then(ClusterNode::state).as_deref(), &self.engine)
     }
 
     /// `None` while there is no cluster.

@@ -1,12 +1,15 @@
-//! A node's part in closing and thinning days: it answers what is asked about them, makes and deletes editions (`work`), and while it
-//! is the leader has days come a step further (`lead`). A store that is alone does all of it, and agrees with itself (`ledger`).
+//! A node's part in closing and thinning days: it answers what is asked about them, closes partitions (`closing`), makes and deletes editions
+//! (`work`), and while it is the leader has days come a step further (`lead`). A store that is alone does all of it,
+//! and agrees with itself (`ledger`).
 
+mod closing;
 mod lead;
 mod ledger;
 #[cfg(test)]
 mod tests;
 mod work;
 
+use super::closing_gate::ClosingGate;
 use super::epochs::Epochs;
 use crate::cluster::ClusterNode;
 use crate::engine::store::Engine;
@@ -33,6 +36,7 @@ pub struct NodeKeeper {
     /// `None` in a store that is alone
     refill: Option<Refill>,
     worker: Mutex<work::Worker>,
+    closing_gate: Mutex<ClosingGate>,
     /// Why the last work on an edition failed
     failure: Mutex<Option<String>>,
 }
@@ -58,6 +62,7 @@ impl NodeKeeper {
             engine,
             refill,
             worker: Mutex::default(),
+            closing_gate: Mutex::default(),
             failure: Mutex::default(),
         })
     }
@@ -65,7 +70,7 @@ impl NodeKeeper {
     /// Runs for as long as it is awaited.
     pub async fn follow(self: Arc<Self>) {
         // Apart: an edition may take long to make.
-        tokio::join!(self.work(), self.lead(), self.publish());
+        tokio::join!(self.work(), self.close_partitions(), self.lead(), self.publish());
     }
 
     /// Has the days before this one take no more spans.
@@ -118,6 +123,9 @@ impl NodeKeeper {
             let (keeping, facts) = (&now.keeping, &now.facts);
             let due = Some(keeping.next_day(facts.first_day))
                 .filter(|day| keeping.making.is_none() && *day < keeping.due_before(facts.today.unwrap_or(0)));
+            if let (Some(day), Some(blocker)) = (due, self.ledger.trash_period().blocker) {
+                return Some(format!("{} waits: {blocker}", Date(day)));
+            }
             let mut days = due.into_iter().chain(lead::days_to_finish(now));
             let (day, why) = days.find_map(|day| Some((day, self.ledger.is_sound(now, day).err()?)))?;
             Some(format!("{} waits: {why}", Date(day)))
@@ -164,7 +172,7 @@ impl Keeper for NodeKeeper {
             today: now.facts.today,
             days: self.engine.editions_by_day(),
             trouble: self.trouble(&now),
-            undo_seconds: self.engine.bin_period().as_duration().as_secs(),
+            undo_seconds: self.ledger.trash_period().value.as_secs(),
             keeping: now.keeping,
         })
     }

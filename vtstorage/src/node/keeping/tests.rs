@@ -200,6 +200,7 @@ async fn lead(keeper: &NodeKeeper) {
     for change in keeper.steps(&keeper.ledger.agreed().unwrap()).into_iter().flatten() {
         keeper.ledger.change(change).await.unwrap();
     }
+    keeper.close_if_due().await.unwrap();
 }
 
 /// Does all that there is to do. At no step do queries see anything but one edition of each day.
@@ -273,6 +274,17 @@ async fn days_are_thinned_undone_redone_and_deleted() {
     engine.force_merge().await.unwrap();
     engine.expire().await.unwrap();
     assert_sound(&engine);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rules_close_no_partition_while_there_is_nothing_to_downsample() {
+    let dir = tempfile::tempdir().unwrap();
+    let keeper = open(dir.path(), Failpoints::default());
+    keeper.order(KeepOrder::SetRules(Some(keep_rules()))).await.unwrap();
+    lead(&keeper).await;
+    assert_eq!(keeper.engine.keeping().closed_before(), 0);
+    fill(&keeper.engine).await;
+    assert!(seen(&keeper.engine) == expected(&[]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -93,6 +93,10 @@ impl NodeKeeper {
             },
         };
         self.worker.lock().made = Some(made.clone());
+        // The period in the last report becomes the time to undo, so it must be the cluster's. This step is repeated until it is known.
+        if self.ledger.trash_period().blocker.is_some() {
+            return Ok(());
+        }
         let time = self.time_to_undo();
         match self.ledger.change(KeepChange::Made(Made { time, ..made })).await {
             // The attempt was given up.
@@ -123,7 +127,7 @@ impl NodeKeeper {
     }
 
     fn time_to_undo(&self) -> BinTime {
-        BinTime::new(0, self.engine.bin_period().as_duration(), UnixNanos::now())
+        BinTime::new(0, self.ledger.trash_period().value, UnixNanos::now())
     }
 
     async fn make(&self, now: &Agreed, making: &Making, rules: &KeepRules) -> Result<Made, WriteError> {

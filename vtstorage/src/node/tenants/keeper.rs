@@ -4,9 +4,11 @@ use super::census::Census;
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
+use crate::node::lifecycle::cited_trash_period;
 use crate::node::settings::propose;
 use crate::transfer::Route;
 use common::cluster::{ClusterState, Command, GeneralDays, ListedTenants, Member, TenantChange};
+use common::config::Period;
 use common::ids::TenantId;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -69,6 +71,11 @@ impl TenantKeeper {
             cluster: Some((cluster, route)),
             at: String::new(),
         }
+    }
+
+    pub(super) fn trash_period(&self) -> Period {
+        let state = self.cluster.as_ref().and_then(|(cluster, _)| cluster.state());
+        cited_trash_period(state.as_deref(), &self.engine)
     }
 
     /// As this node knows them.

@@ -149,7 +149,7 @@ fn plan(keeper: &TenantKeeper, all: &AllDays, census: &Census, order: &TenantOrd
         stocks,
         today,
         general_retention: Period::from_secs(all.retention_seconds),
-        bin_period: keeper.engine.bin_period(),
+        bin_period: keeper.trash_period(),
         at: &keeper.at,
     };
     let copies = keeper

@@ -28,7 +28,7 @@ impl Engine {
         self.inner.retention_floor.bin()
     }
 
-    /// For how long days stay in it, by this store's flag.
+    /// This node's flag for the trash period. In a cluster, the longest value among the members applies.
     pub fn bin_period(&self) -> Period {
         self.inner.config.retention_bin_period
     }

@@ -40,7 +40,7 @@ pub struct StorageConfig {
 
     /// How long days stay in the bin: they are out of sight but still on the disk, so that a longer retention brings them
     /// back. Only the time counts in which the program runs. They are deleted earlier if their space is needed. In a
-    /// cluster, the flag of the leader counts: give all storage nodes the same one. 0: delete at once
+    /// cluster, the longest value among the storage nodes applies. 0: delete at once
     #[arg(long = "retention.binPeriod", default_value = "12h")]
     pub retention_bin_period: Period,
 

@@ -1,0 +1,142 @@
+//! The trash period and the tiering schedule that are in effect, for decisions and for `/cluster/settings` and `/cluster/status`.
+
+use crate::engine::store::Engine;
+use common::cluster::{ClusterState, EffectiveSetting, Keeping, LifecycleBlocker, TieringSchedule};
+use common::config::Period;
+use common::date::Date;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// `state` is `None` on a standalone node.
+pub(super) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> EffectiveSetting<Duration> {
+    let own = engine.bin_period().as_duration();
+    state.map_or(EffectiveSetting::standalone(own), |state| state.trash_period(own))
+}
+
+/// The same, as messages cite it.
+pub(super) fn cited_trash_period(state: Option<&ClusterState>, engine: &Engine) -> Period {
+    whole_seconds(trash_period(state, engine).value)
+}
+
+fn whole_seconds(duration: Duration) -> Period {
+    Period::from_secs(duration.as_secs())
+}
+
+/// Adds the effective values to a cluster's settings. A value is `null` while nothing is done by it; `lifecycle_blocked` says why.
+pub(super) fn add_effective_values(settings: &mut Value, state: &ClusterState) {
+    let trash = state.trash_period(Duration::ZERO);
+    let tiering = state.tiering_schedule(TieringSchedule::default());
+    let uses_tiering = state
+        .members
+        .values()
+        .any(|member| member.lifecycle.is_some_and(|flags| flags.tiering.is_some()));
+    let blocked = match &tiering.blocker {
+        Some(blocker @ LifecycleBlocker::NotReported(_)) => Some(format!(
+            "the trash is not emptied, and no partition is downsampled or moved to a bucket, because {blocker}"
+        )),
+        Some(blocker @ LifecycleBlocker::NoBucket(_)) if uses_tiering => {
+            Some(format!("no partition is moved to the bucket, because {blocker}"))
+        }
+        _ => None,
+    };
+    let tiering = tiering.confirmed();
+    settings["trash_period_seconds"] = json!(trash.confirmed().map(|period| period.as_secs()));
+    settings["bucket_after_days"] = json!(tiering.map(|schedule| schedule.after_days));
+    settings["bucket_local_copy_seconds"] = json!(tiering.map(|schedule| schedule.local_copy_period.as_secs()));
+    settings["lifecycle_blocked"] = json!(blocked);
+}
+
+/// Adds which partitions are read-only to the settings of a cluster or a standalone node.
+pub(super) fn add_closing(settings: &mut Value, keeping: &Keeping, today: Option<u32>) {
+    let date = |day: u32| Date(day).to_string();
+    let read_only_before = Some(keeping.closed_before()).filter(|day| *day > 0);
+    settings["read_only_before"] = json!(read_only_before.map(date));
+    settings["closing_paused_until"] = json!(today.and_then(|today| keeping.closing_pause(today)).map(date));
+}
+
+/// The flags of any member that are shorter than the value in effect.
+pub(super) fn differing_flags(state: &ClusterState) -> Vec<String> {
+    let trash_period = whole_seconds(state.trash_period(Duration::ZERO).value);
+    let tiering = state.tiering_schedule(TieringSchedule::default()).value;
+    let mut lines = Vec::new();
+    for member in state.members.values() {
+        let Some(flags) = member.lifecycle else { continue };
+        let mut compare = |flag: &str, own: Period, effective: Period| {
+            if own != effective {
+                let addr = &member.addr;
+                lines.push(format!(
+                    "{flag}={own} on {addr}, but the cluster's is {effective}, the longest among its members"
+                ));
+            }
+        };
+        compare("--retention.binPeriod", whole_seconds(flags.trash_period), trash_period);
+        if let Some(own) = flags.tiering {
+            compare(
+                "--bucket.after",
+                Period::from_days(own.after_days.into()),
+                Period::from_days(tiering.after_days.into()),
+            );
+            compare(
+                "--bucket.localCopyPeriod",
+                whole_seconds(own.local_copy_period),
+                whole_seconds(tiering.local_copy_period),
+            );
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::state_of;
+    use common::cluster::{LifecycleFlags, NodeId};
+
+    fn report(state: &mut ClusterState, node: u64, trash_seconds: u64, after_days: Option<u32>) {
+        let schedule = |after_days| TieringSchedule {
+            after_days,
+            local_copy_period: Duration::from_secs(60),
+        };
+        state.members.get_mut(&NodeId(node)).unwrap().lifecycle = Some(LifecycleFlags {
+            trash_period: Duration::from_secs(trash_seconds),
+            tiering: after_days.map(schedule),
+        });
+    }
+
+    fn shown(state: &ClusterState) -> Value {
+        let mut settings = json!({});
+        add_effective_values(&mut settings, state);
+        settings
+    }
+
+    #[test]
+    fn the_effective_values_and_the_differing_flags_are_shown() {
+        let mut state = state_of(1..=2);
+        report(&mut state, 1, 43_200, Some(2));
+        report(&mut state, 2, 1, Some(30));
+        let expected = json!({
+            "trash_period_seconds": 43_200,
+            "bucket_after_days": 30,
+            "bucket_local_copy_seconds": 60,
+            "lifecycle_blocked": null,
+        });
+        assert_eq!(shown(&state), expected);
+        let differing = differing_flags(&state);
+        assert_eq!(differing.len(), 2, "{differing:?}");
+        assert!(differing[0].starts_with("--bucket.after=2d on n1:1, but the cluster's is 30d"));
+        assert!(differing[1].starts_with("--retention.binPeriod=1s on n2:1, but the cluster's is 12h"));
+    }
+
+    #[test]
+    fn the_member_that_blocks_the_lifecycle_is_named() {
+        let mut state = state_of(1..=2);
+        let blocked = |state: &ClusterState| shown(state)["lifecycle_blocked"].to_string();
+        report(&mut state, 1, 60, Some(2));
+        assert!(blocked(&state).contains("n2:1 has not reported"));
+        assert_eq!(shown(&state)["trash_period_seconds"], Value::Null);
+        report(&mut state, 2, 60, None);
+        assert!(blocked(&state).contains("n2:1 was started without --bucket.url"));
+        report(&mut state, 1, 60, None);
+        assert_eq!(blocked(&state), "null", "a cluster needs no bucket");
+    }
+}
