@@ -1,4 +1,4 @@
-//! The leader's duties: days are closed and moved when they are old enough, the disks let go of them later, and retention ends them.
+//! The leader's duties: days are moved when they are old enough, the disks let go of them later, and retention ends them.
 //! Periods count by the leader's own uptime: a new one begins anew, so that things only get later.
 
 use super::home::write_note;
@@ -59,7 +59,7 @@ impl NodeBucket {
     }
 
     async fn do_duties(&self, bucket: &Bucket, now: &Agreed, memory: &mut Memory) -> Result<(), Trouble> {
-        let Memory { lead, stock, swept } = memory;
+        let Memory { lead, stock, swept, .. } = memory;
         if now.days.rewound(now.facts.today).is_some() {
             return self.ledger.change(BucketChange::Rewind).await;
         }
@@ -80,14 +80,9 @@ impl NodeBucket {
         let Some(now) = self.ledger.agreed().await? else {
             return Ok(());
         };
-        let (day, due_before) = (now.days.next_day(now.facts.first_day), now.due_before(&self.policy));
+        let (day, due_before) = (now.days.next_day(now.facts.first_day), self.due_before(&now));
         if day >= due_before || now.days.job.is_some() || now.facts.holders.is_err() {
             return Ok(());
-        }
-        if now.facts.keeping.closed_before() < due_before {
-            // Days refuse late spans for good: not for a bucket that is not there.
-            self.at_home(bucket).await?;
-            return self.ledger.close(due_before).await;
         }
         if day >= now.facts.final_before || leading.pauses(&now) {
             return Ok(());
@@ -114,9 +109,11 @@ impl NodeBucket {
         swept: &mut Swept,
     ) -> Result<(), Trouble> {
         let (since, on_disks_from) = (&mut leading.read_since, now.days.on_disks_from);
-        since.entry(now.days.read_before).or_insert_with(Instant::now);
-        since.retain(|before, _| *before > on_disks_from && *before <= now.days.read_before);
-        let is_due = |(_, at): &(&u32, &Instant)| at.elapsed() >= self.policy.local_copy;
+        let releasable = now.days.releasable_before();
+        since.entry(releasable).or_insert_with(Instant::now);
+        since.retain(|before, _| *before > on_disks_from && *before <= releasable);
+        let period = self.schedule().confirmed().map(|schedule| schedule.local_copy_period);
+        let is_due = |(_, at): &(&u32, &Instant)| period.is_some_and(|period| at.elapsed() >= period);
         let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
             return Ok(());
         };

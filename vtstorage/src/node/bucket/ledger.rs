@@ -1,5 +1,7 @@
 //! Where the days in the bucket are agreed on: in the consensus of a cluster, or in a store that is alone.
 
+mod reopen;
+
 use super::Trouble;
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::{Engine, Failpoint};

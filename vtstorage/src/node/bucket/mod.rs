@@ -4,6 +4,7 @@
 //! | File | What it does |
 //! |---|---|
 //! | `read` | Answers queries from the disk and the bucket together |
+//! | `closing`, `reopen` | Makes partitions read-only when they are due, and writable again on request |
 //! | `copy` | Writes this node's part of a day, and compares |
 //! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention; erasing and adopting |
 //! | `thin` | The leader thins days that have moved whole |
@@ -15,12 +16,14 @@
 //! All that writes or deletes runs in one loop, a step after the other. Each goes by the state as it is then: what a stop or a failure
 //! has left undone is found again.
 
+mod closing;
 mod config;
 mod copy;
 mod home;
 mod lead;
 mod ledger;
 mod read;
+mod reopen;
 mod repair;
 mod report;
 mod rewrite;
@@ -33,6 +36,7 @@ mod thin;
 pub use config::OldDaysConfig;
 
 use super::NodeKeeper;
+use super::closing_gate::ClosingGate;
 use super::epochs::Epochs;
 use crate::bucket::{Bucket, BucketError, Run};
 use crate::cluster::ClusterNode;
@@ -115,6 +119,7 @@ pub struct NodeBucket {
 /// What the loop remembers between its rounds. All of it can be found again.
 #[derive(Default)]
 struct Memory {
+    closing: ClosingGate,
     lead: lead::Leading,
     stock: stock::Stocked,
     swept: sweep::Swept,
@@ -186,9 +191,10 @@ impl NodeBucket {
         };
         let stocked = self.take_stock(bucket, &mut memory.stock).await;
         let led = self.lead(bucket, memory).await;
+        let closed = self.close_if_due(bucket, &mut memory.closing).await;
         let copied = self.take_part(bucket, &mut memory.swept).await;
         let swept = self.sweep_if_due(bucket, &mut memory.swept).await;
-        led.and(copied).and(swept).and(stocked)
+        led.and(closed).and(copied).and(swept).and(stocked)
     }
 
     /// A store that has had a bucket needs none once its last day there is gone.
@@ -210,11 +216,6 @@ impl NodeBucket {
 }
 
 impl Agreed {
-    /// Earlier days are old enough to be moved.
-    fn due_before(&self, policy: &Policy) -> u32 {
-        self.facts.today.saturating_sub(policy.after_days)
-    }
-
     /// Whether days may have something of an erasure.
     fn must_erase(&self) -> bool {
         !self.days.days.is_empty() && self.erasures.in_force().any(|of| of.number > self.days.erased)

@@ -1,11 +1,11 @@
 //! What operators are told of the bucket: `/cluster/bucket`, the same for select nodes, and gauges.
 
 use super::ledger::Agreed;
-use super::{LOOK, NodeBucket, repair};
+use super::{LOOK, NodeBucket, reopen, repair};
 use crate::bucket::Bucket;
 use axum::extract::State;
 use axum::middleware::from_fn;
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use common::cluster::{BucketReport, Level, MovedDay, MovedSize};
 use common::date::Date;
@@ -20,6 +20,7 @@ impl NodeBucket {
     pub fn router(self: &Arc<Self>) -> Router {
         Router::new()
             .route("/cluster/bucket", get(show).post(repair::order))
+            .route("/cluster/reopen", post(reopen::reopen))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -63,13 +64,14 @@ impl NodeBucket {
         let home = days.home.as_ref().filter(|_| self.is_needed());
         let url = self.bucket.as_ref().map(Bucket::url).or(home.map(|home| &*home.url))?;
         let now = self.ledger.agreed().await.ok()??;
-        let on_disk = self.engine.days_before(now.due_before(&self.policy));
+        let after_days = self.schedule().value.after_days;
+        let on_disk = self.engine.days_before(now.facts.today.saturating_sub(after_days));
         let waiting = on_disk.range(now.days.moved_before..).count();
         let size = |(day, moved): (&u32, &MovedDay)| (*day, moved.size(now.facts.keeping.days.get(day)));
         Some(BucketReport {
             url: url.to_owned(),
             folder: now.days.home.as_ref().map(|home| home.folder.clone()),
-            after_days: self.policy.after_days,
+            after_days,
             days: now.days.days.iter().map(size).collect(),
             on_disks_from: now.days.on_disks_from,
             moving: now.days.moving().map(|moving| moving.day),
@@ -102,6 +104,9 @@ impl NodeBucket {
         let state = self.ledger.state();
         if state.as_ref().is_some_and(|state| state.level < Level::BUCKET) {
             return Some("not all storage nodes know buckets yet: upgrade all of them".to_owned());
+        }
+        if let Some(blocker) = self.schedule().blocker {
+            return Some(format!("the oldest day waits: {blocker}"));
         }
         let why = match (&now.facts.holders, now.days.moving()) {
             (_, Some(_)) => return None,

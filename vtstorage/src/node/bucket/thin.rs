@@ -71,7 +71,7 @@ impl NodeBucket {
         };
         let next = failed
             .next(&now)
-            .filter(|_| now.days.job.is_none() && !now.must_erase());
+            .filter(|_| now.days.job.is_none() && !now.must_erase() && self.trash_period().blocker.is_none());
         *self.thinning_failure.lock() = failed.first();
         let (Some(day), Some(rules)) = (next, &now.facts.keeping.rules) else {
             return Ok(());
@@ -118,7 +118,7 @@ impl NodeBucket {
             day,
             runs,
             rules: rules.clone(),
-            time: BinTime::new(0, self.engine.bin_period().as_duration(), UnixNanos::now()),
+            time: BinTime::new(0, self.trash_period().value, UnixNanos::now()),
         };
         self.ledger.change(BucketChange::Thinned(thinned.into())).await?;
         tracing::info!(day = %Date(day), kept, took = ?begun.elapsed(), "thinned a day in the bucket");

@@ -1,6 +1,7 @@
 //! A store that is alone, with a folder for a bucket. The tests make its rounds themselves, and look at all spans after each.
 
 mod losses;
+mod reopening;
 mod room;
 mod thinning;
 
