@@ -75,7 +75,8 @@ impl Intake {
         if self.is_cut_by_closing {
             let first = Date(self.starts.start.day());
             return Some(format!(
-                "days before {first} are closed for keep rules or a bucket, and take no more spans"
+                "days before {first} are closed for keep rules or a bucket, and take no more spans; `vtctl reopen` makes those \
+                 writable again that are neither downsampled nor in the bucket"
             ));
         }
         self.of_dropped_days().or_else(|| {

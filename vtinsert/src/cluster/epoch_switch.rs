@@ -95,7 +95,11 @@ fn is_old(state: &ClusterState) -> bool {
 /// Whether all nodes that the old placement has are still members, and its epoch may be open.
 fn is_usable(before: &ClusterState, newest: &ClusterState) -> bool {
     let mut owners = before.placement.slots.iter().filter_map(|history| history.last());
-    before.epoch > newest.sealed && owners.all(|entry| entry.replicas.iter().all(|id| newest.member(*id).is_some()))
+    // After partitions were reopened, storage nodes would silently drop their spans if these came under the old epoch.
+    let was_reopened = newest.keeping.closed_before() < before.keeping.closed_before();
+    !was_reopened
+        && before.epoch > newest.sealed
+        && owners.all(|entry| entry.replicas.iter().all(|id| newest.member(*id).is_some()))
 }
 
 #[cfg(test)]
@@ -128,6 +132,15 @@ mod tests {
             chosen(&placings, &two, false, now + READ_LEASE_OVER),
             (2, Duration::ZERO)
         );
+    }
+
+    #[test]
+    fn an_epoch_that_rejects_reopened_partitions_is_not_used() {
+        let (placings, now) = (EpochSwitch::default(), Instant::now());
+        let mut closed = at(1, 0, 3);
+        Arc::make_mut(&mut closed).keeping = common::cluster::Keeping::closed(20_000).into();
+        assert_eq!(chosen(&placings, &closed, false, now), (1, Duration::ZERO));
+        assert_eq!(chosen(&placings, &at(2, 0, 3), false, now), (2, READ_LEASE_OVER));
     }
 
     #[test]
