@@ -14,6 +14,7 @@
 //! | `sent_rows` | Remembers what was let go before, so that another node can take over |
 //! | `weight` | How much memory an answer takes |
 //! | `health`, `plans` | Which nodes are worth asking, and which of them reads what |
+//! | `tiered` | Skips lost replicas where the bucket has the partitions |
 //! | `refusal` | Says why something cannot be read |
 
 mod answer_buffer;
@@ -29,6 +30,7 @@ mod span_groups;
 mod summaries;
 #[cfg(test)]
 mod tests;
+mod tiered;
 mod usage;
 mod weight;
 

@@ -49,7 +49,7 @@ pub(super) fn refusal(
         });
     }
     if on_no_node > 0 {
-        cures.push("`vtctl repair accept-loss` has answers without it count as complete.");
+        cures.push("After `vtctl discard-lost-spans`, results without these spans count as complete.");
     }
     cures.push("With allow_partial_response=1 the answer has what can be read now.");
     QueryError::Unavailable(format!(

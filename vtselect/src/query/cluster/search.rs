@@ -20,12 +20,12 @@ pub(super) async fn search(
     extent: Extent,
 ) -> Result<(), QueryError> {
     let (tenant, slots) = (plan.tenant, extent.slots);
-    let (ranks, stats, _reserved) = best(&asker, plan, limit, order, extent).await?;
+    let (ranks, stats, _reserved) = best(&asker, plan, limit, order, extent.clone()).await?;
     let found = Vec::new();
     asker.out.send(Ok(Answer::Traces { found, stats }), None).await?;
     let ids: Vec<TraceId> = ranks.keys().copied().collect();
     for ids in ids.chunks(TRACES_PER_READING) {
-        let extent = Extent::of(slots, slots_of(ids, slots));
+        let extent = extent.within(&slots_of(ids, slots));
         let plan = Arc::new(Plan::traces_by_id(tenant, ids.to_vec()));
         let (inner, pieces) = asker.inner();
         let hand_on = async {

@@ -61,6 +61,7 @@ impl SpanSource for ClusterSource {
         let state = asker.first_state().await?;
         asker.out.context.begin_under(state.version);
         let extent = asked(&plan, state.settings.slots);
+        let extent = super::tiered::skip_lost_epochs(&state, &plan, &asker.out.context, extent);
         let mut task = JoinSet::new();
         task.spawn(async move {
             let out = asker.out.clone();

@@ -3,3 +3,4 @@
 mod alone;
 mod in_cluster;
 mod killed;
+mod lost_replicas;

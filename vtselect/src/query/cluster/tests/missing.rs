@@ -2,6 +2,7 @@
 
 use super::*;
 use common::cluster::NodeId;
+use common::time::{NANOS_PER_DAY, UnixNanos};
 use tokio::time::Instant;
 
 fn refused(answer: Result<(Answer, bool), QueryError>) -> String {
@@ -34,8 +35,26 @@ async fn who_is_refused_hears_which_nodes_are_missing_and_what_helps() {
 async fn what_was_lost_for_good_is_said_to_be() {
     let bench = Bench::new(Cluster::new(1, 1, |slot, _| if slot < 4 { vec![] } else { vec![1] }));
     let text = refused(bench.ask(&counts(), false).await);
-    for part in ["4 of 16 slots", "on no node any more", "accept-loss"] {
+    for part in ["4 of 16 slots", "on no node any more", "discard-lost-spans"] {
         assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_replicas_do_not_affect_partitions_in_the_bucket() {
+    const FIRST_ON_DISKS: u32 = 20_000;
+    let owners = |slot, epoch| if slot < 4 && epoch == 1 { vec![] } else { vec![1] };
+    let bench = Bench::new(Cluster::new(1, 2, owners));
+    Arc::make_mut(&mut bench.cluster.state.lock().bucket).bucket_only_before = FIRST_ON_DISKS;
+    let until = |plan: Plan, day: u32| Plan {
+        range: TimeRange::new(UnixNanos(0), UnixNanos(u64::from(day) * NANOS_PER_DAY)),
+        ..plan
+    };
+    for (plan, last_day) in [(counts(), FIRST_ON_DISKS - 1), (search(5), FIRST_ON_DISKS - 2)] {
+        let (_, is_partial) = bench.ask(&until(plan.clone(), last_day), false).await.unwrap();
+        assert!(!is_partial);
+        let error = refused(bench.ask(&until(plan, last_day + 1), false).await);
+        assert!(error.contains("on no node any more"), "{error}");
     }
 }
 
