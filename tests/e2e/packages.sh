@@ -57,7 +57,7 @@ while IFS=: read -r page link; do
   expect test -e "${page%/*}/$link"
 done < <(grep -roE --include='*.md' '\]\([^)# ]+' "$doc" | sed 's/](//' | grep -vE '^[^:]*:[a-z]+:')
 expect test -e "$doc/deploy/alerts/rules.yaml"
-expect grep -q accept-loss "$root/usr/share/bash-completion/completions/vtctl"
+expect grep -q discard-lost-spans "$root/usr/share/bash-completion/completions/vtctl"
 for unit in "$root"/usr/lib/systemd/system/*.service; do
   expect test -e "$root$(sed -n 's/^Documentation=file://p' "$unit")"
 done

@@ -38,7 +38,10 @@ fn advice(status: u16, text: &str) -> &'static str {
         401 => " (give credentials: --bearerTokenFile, or --username and --passwordFile)",
         403 if !text.contains("administer") => "",
         403 => " (the user needs the right \"admin\")",
-        404 if text.contains("/cluster/") => " (only a storage node of a cluster knows this: a vtsingle has none)",
+        404 if text.contains("/cluster/") => {
+            " (this command needs a vtstorage node as --addr, by default on port 10491, and of a release that has the command. A \
+             vtselect or vtinsert does not serve it. For members, slots, Raft and repairs it needs a cluster: a vtsingle has none)"
+        }
         _ => "",
     }
 }

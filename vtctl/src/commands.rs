@@ -9,6 +9,7 @@ use super::usage::UsageArguments;
 use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
+use common::date::Date;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 
@@ -41,7 +42,7 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Show the state of the cluster and of the asked node
+    /// Show the state of the cluster and of the asked storage node
     ///
     /// Look at these fields first:
     ///   in_sync   true: any one storage node may be stopped now
@@ -76,7 +77,6 @@ pub(crate) enum Command {
         ///   retention=PERIOD           how long spans are kept, such as 30d
         ///   today=DAY                  day from which the age of spans is counted, such as 2026-12-20
         ///   kept_from=DAY              oldest day that is kept, after a disk was too full for it
-        ///   bin=empty                  delete the days in the bin now
         /// and, where `waiting` asks for it:
         ///   max_disk_usage_percent=PERCENT
         ///   max_disk_space_usage_bytes=SIZE
@@ -142,12 +142,13 @@ pub(crate) enum Command {
         /// Address or id of the node, as in `vtctl members`
         node: String,
     },
-    /// Replace a node that is away, go on after most voters have lost their disks, or accept that spans are lost
+    /// Replace a node that is down for good
     ///
     /// With a NODE that does not come back: the others make new copies of its spans now, and not only after
     /// --cluster.repairAfter. When `vtctl status` shows in_sync, run `vtctl remove NODE`.
     ///
-    /// If only the network between nodes is cut, mend it and repair nothing.
+    /// If only the network between nodes is cut, mend it and repair nothing. If several disks are lost, see
+    /// `vtctl unsafe-force-recovery` and `vtctl discard-lost-spans`.
     ///
     /// Without --yes, only says what would happen.
     #[command(
@@ -161,6 +162,47 @@ pub(crate) enum Command {
         node: Option<String>,
         #[command(subcommand)]
         action: Option<RepairAction>,
+    },
+    /// Force a new Raft quorum on one node after most voters have lost their disks. May lose data
+    ///
+    /// --addr names a surviving storage node. It exits, is restarted by systemd or Kubernetes, and leads the cluster. If
+    /// several nodes survive, only the one with the newest state accepts this: the others refuse, and name it.
+    /// Afterwards, start the lost nodes with empty disks.
+    ///
+    /// If the other voters still run behind a network partition, this causes a split brain.
+    ///
+    /// Without --yes, only shows the lost voters and the share of traces per day that only they have.
+    #[command(verbatim_doc_comment)]
+    UnsafeForceRecovery,
+    /// Discard the spans of which all replicas are lost
+    ///
+    /// While `vtctl status` shows lost_slots, results are partial, counts fail, and the cluster does not get in sync.
+    /// Afterwards, results without these spans count as complete. Spans on other nodes or in the bucket stay.
+    ///
+    /// Without --yes, only shows the share of traces that each day loses, and the days that are safe in the bucket.
+    #[command(verbatim_doc_comment)]
+    DiscardLostSpans,
+    /// Delete the partitions in the trash now, for all tenants
+    ///
+    /// `vtctl settings` lists them under `bin`. --addr names a storage node or a vtsingle.
+    ///
+    /// Without --yes, only shows what would be deleted.
+    #[command(verbatim_doc_comment)]
+    DiscardTrash,
+    /// Make read-only partitions accept spans again, and pause the closing of partitions
+    ///
+    /// Partitions become read-only before they are downsampled or moved to a bucket. Those after the newest one that is
+    /// downsampled or in the bucket can be reopened. Run this before an import, or before a long queue is drained.
+    /// --addr names a storage node or a vtsingle.
+    ///
+    /// Without --yes, only says what would happen.
+    #[command(verbatim_doc_comment)]
+    Reopen {
+        /// The first partition to reopen, such as 2026-12-01. Default: the earliest possible one
+        day: Option<Date>,
+        /// The day on which closing resumes, at 00:00 UTC. Today's date ends a pause. Default: the day after tomorrow
+        #[arg(long, value_name = "DAY")]
+        until: Option<Date>,
     },
     /// List the running queries of the asked program, or end one
     ///
@@ -262,23 +304,6 @@ pub(crate) enum TransferAction {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum RepairAction {
-    /// Go on from the asked node after most voters have lost their disks
-    ///
-    /// --addr names a node that is left. It ends, is started again by systemd or Kubernetes, and leads the cluster. If
-    /// several are left, only the one that knows most can go on: the others refuse, and name it. Afterwards, start the
-    /// lost nodes with empty disks.
-    ///
-    /// Without --yes, only says which voters the cluster would do without.
-    #[command(verbatim_doc_comment)]
-    Majority,
-    /// Give up the spans that no node has any more
-    ///
-    /// While `vtctl status` shows lost_slots, answers are partial, counts fail, and the cluster does not get in sync.
-    /// Afterwards, answers without these spans count as complete. Spans that some node still has stay.
-    ///
-    /// Without --yes, only says what would happen.
-    #[command(verbatim_doc_comment)]
-    AcceptLoss,
     /// Get past objects of a day in the bucket that are missing or damaged
     ///
     /// Until then, queries that need them fail, and no erasure ends. A day that the disks still have is moved once more.
@@ -357,7 +382,7 @@ fn setting(text: &str) -> Result<Value, String> {
             Ok(json!({ name: value }))
         }
         _ => Err(
-            "expected replication_factor=COPIES, retention=PERIOD (such as 30d), bin=empty, today=DAY or kept_from=DAY (such as \
+            "expected replication_factor=COPIES, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
              2026-12-20); or, where a node asks for it, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE"
                 .to_owned(),
         ),
@@ -451,6 +476,7 @@ pub(crate) mod tests {
             ("repair", "<NODE>"),
             ("repair a:1 majority", "majority"),
             ("repair majority a:1", "'a:1'"),
+            ("reopen yesterday", "2026-12-20"),
             ("transfers stop", "'stop'"),
             ("settings retention", "retention=PERIOD"),
             ("settings retentionPeriod=3d", "retention=PERIOD"),
@@ -487,7 +513,7 @@ pub(crate) mod tests {
             let help = typed(line).unwrap_err();
             assert_eq!(help.kind(), ErrorKind::DisplayHelp, "{line}");
             let help = help.to_string();
-            assert!(help.contains("accept-loss") && help.contains("--yes"), "{help}");
+            assert!(help.contains("discard-lost-spans") && help.contains("--yes"), "{help}");
             assert!(!help.contains("snapshot") && !help.contains("--tlsCAFile"), "{help}");
         }
         assert_eq!(typed("status --version").unwrap_err().kind(), ErrorKind::DisplayVersion);
@@ -496,7 +522,7 @@ pub(crate) mod tests {
     #[test]
     fn bash_completes_commands_and_flags() {
         let script = String::from_utf8(completions(Shell::Bash)).unwrap();
-        for (words, completed) in [("repair acc", "accept-loss"), ("drain --ye", "--yes")] {
+        for (words, completed) in [("transfers pau", "pause"), ("drain --ye", "--yes")] {
             let asking = format!(
                 "{script}\nCOMP_WORDS=(vtctl {words}) COMP_CWORD=2; _vtctl vtctl ${{COMP_WORDS[2]}} ${{COMP_WORDS[1]}}"
             );

@@ -38,6 +38,7 @@ pub(crate) fn with_two_dashes(command: &Command, arguments: impl Iterator<Item =
 }
 
 /// The line with the program's name first, then the flags of `command`, then the words, then the flags that single commands have.
+/// Former names of commands are replaced.
 ///
 /// clap's own global flags are judged for each subcommand apart: `--username` before a word would miss `--passwordFile` behind it, and
 /// a second `--addr` would replace the first.
@@ -69,6 +70,7 @@ pub(crate) fn before_words(command: &Command, line: Vec<OsString>) -> Vec<OsStri
             return flags;
         }
     }
+    super::aliases::replace_former_name(&mut words);
     // Behind the commands, which clap does not look for after `--`.
     let plain = words.iter().take_while(|word| !looks_like_flag(word)).count();
     let marked = words.split_off(plain);

@@ -2,6 +2,7 @@
 //! knows the form of no answer but those about snapshots: whatever JSON a node gives becomes tables, and the words in it are
 //! explained.
 
+mod aliases;
 mod answer;
 mod ask;
 mod commands;

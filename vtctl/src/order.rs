@@ -101,6 +101,16 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Drain { node } => drain(node),
         Command::Remove { node } => remove(node),
         Command::Repair { node, action } => repair(action.as_ref(), node.as_deref().unwrap_or_default()),
+        Command::UnsafeForceRecovery => with_yes("/cluster/repair", &json!({ "majority": true }), None),
+        Command::DiscardLostSpans => discard_lost_spans(),
+        Command::DiscardTrash => with_yes("/cluster/settings", &json!({ "bin": "empty" }), None),
+        Command::Reopen { day, until } => {
+            let body = json!({
+                "from": day.map(|day| day.to_string()),
+                "until": until.map(|day| day.to_string()),
+            });
+            with_yes("/cluster/reopen", &body, None)
+        }
         Command::Queries { action } => match action {
             None => Request::Question("/internal/queries"),
             Some(QueryAction::End { id }) => at_once("/internal/queries/end", json!({ "id": id }).to_string()),
@@ -146,18 +156,19 @@ fn remove(node: &str) -> Request {
     with_yes("/cluster/remove", &json!({ "node": node }), Some(in_general))
 }
 
+fn discard_lost_spans() -> Request {
+    let in_general = "Spans that no node has any more will be discarded: results without them will count as complete.";
+    with_yes(
+        "/cluster/repair",
+        &json!({ "accept_loss": true }),
+        Some(in_general.to_owned()),
+    )
+}
+
 /// `node` is given where there is no `action`.
 fn repair(action: Option<&RepairAction>, node: &str) -> Request {
     let (body, in_general) = match action {
         Some(RepairAction::Bucket { day }) => return with_yes("/cluster/bucket", &json!({ "repair": day }), None),
-        Some(RepairAction::Majority) => (json!({ "majority": true }), None),
-        Some(RepairAction::AcceptLoss) => (
-            json!({ "accept_loss": true }),
-            Some(
-                "Spans that no node has any more will be given up: answers without them will count as complete."
-                    .to_owned(),
-            ),
-        ),
         None => (
             json!({ "node": node }),
             Some(format!(
@@ -218,8 +229,14 @@ mod tests {
             ("drain a\"b", "/cluster/drain", r#"{"node":"a\"b"}"#),
             ("remove n1:1", "/cluster/remove", r#"{"node":"n1:1"}"#),
             ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),
-            ("repair accept-loss", "/cluster/repair", r#"{"accept_loss":true}"#),
-            ("repair majority", "/cluster/repair", r#"{"majority":true}"#),
+            ("discard-lost-spans", "/cluster/repair", r#"{"accept_loss":true}"#),
+            ("unsafe-force-recovery", "/cluster/repair", r#"{"majority":true}"#),
+            ("discard-trash", "/cluster/settings", r#"{"bin":"empty"}"#),
+            (
+                "reopen 2026-12-01",
+                "/cluster/reopen",
+                r#"{"from":"2026-12-01","until":null}"#,
+            ),
             (
                 "repair bucket 2026-03-14",
                 "/cluster/bucket",

@@ -88,7 +88,7 @@ const WORDS: &[(&str, &str)] = &[
     ),
     (
         "lost_slots",
-        "slots with spans that no node has any more. `vtctl repair accept-loss` gives these spans up",
+        "slots with spans that no node has any more. `vtctl discard-lost-spans` shows the loss per day, and accepts it",
     ),
     (
         "slots_left",
@@ -123,8 +123,32 @@ const WORDS: &[(&str, &str)] = &[
     ("replication_factor", "number of copies of each span"),
     ("retention_seconds", "how long spans are kept"),
     (
+        "trash_period_seconds",
+        "how long expired partitions stay in the trash and downsampling can be undone: the longest --retention.binPeriod",
+    ),
+    (
+        "bucket_after_days",
+        "age at which partitions move to the bucket: the longest --bucket.after",
+    ),
+    (
+        "bucket_local_copy_seconds",
+        "how long the disks keep a partition that is read from the bucket: the longest --bucket.localCopyPeriod",
+    ),
+    (
+        "lifecycle_blocked",
+        "why the trash, downsampling or tiering waits for the flags of a member",
+    ),
+    (
+        "read_only_before",
+        "earlier partitions reject spans; see `vtctl reopen --help`",
+    ),
+    (
+        "closing_paused_until",
+        "no partition becomes read-only before this day begins",
+    ),
+    (
         "flags_that_differ",
-        "flags of the asked node that have no effect, because the cluster's settings differ from them",
+        "flags that have no effect, because the cluster's settings differ from them. Without an address: of the asked node",
     ),
     (
         "waiting",

@@ -1,7 +1,8 @@
 //! What orders about nodes do, for whoever has to decide: `vtctl` shows it where `--yes` is missing. Pure.
 
 use super::copies::addr;
-use common::cluster::{ClusterState, NodeId};
+use super::loss_estimate::loss_per_day;
+use common::cluster::{ClusterState, Command, NodeId, PlacementEntry, apply};
 
 /// Of emptying a node.
 pub(super) fn of_drain(state: &ClusterState, node: NodeId) -> String {
@@ -36,23 +37,61 @@ pub(super) fn of_replacement(state: &ClusterState, node: NodeId) -> String {
     )
 }
 
-/// Of giving up the spans of so many slots; `None` where nobody can say how many.
-pub(super) fn of_accepted_loss(slots: Option<usize>) -> String {
-    match slots {
-        Some(0) => "No spans are lost as far as the cluster knows: this changes nothing.".to_owned(),
-        Some(slots) => format!(
-            "Spans of {slots} slots that no node has any more will be given up: answers without them will count as complete."
+/// Of discarding the spans that no node has any more.
+pub(super) fn of_accepted_loss(state: &ClusterState) -> String {
+    match loss_per_day(state, |entry| entry.replicas.is_empty()) {
+        Some(days) => format!(
+            "Spans that no node has any more will be discarded for good, and results without them will count as complete:{days}"
         ),
-        None => {
-            "Spans that no node has any more will be given up: answers without them will count as complete.".to_owned()
-        }
+        None => "No spans are lost as far as the cluster knows: this changes nothing.".to_owned(),
     }
+}
+
+/// Of a forced recovery without the voters at these addresses.
+pub(super) fn of_forced_recovery(state: &ClusterState, lost_voters: &[String], was_left_behind: bool) -> String {
+    let mut effect = format!(
+        "The cluster will go on from this node, without the votes of {}. Do this only if their disks are lost: if one of them can \
+         be started again, start it instead, and if they run and are only cut off, wait for the network. This node will end. Its \
+         supervisor, or you, must start it again.",
+        lost_voters.join(", ")
+    );
+    if state.bucket.home.is_some() {
+        effect.push_str(
+            " The recovered cluster will not write to or delete from the bucket until the lost voters are removed or replaced.",
+        );
+    }
+    if was_left_behind {
+        effect.push_str(
+            " Others may have gone on without this node: what was stored meanwhile is lost, if no other node has it. Answers without \
+             it will count as partial until `vtctl discard-lost-spans`.",
+        );
+    }
+    let is_lost_voter = |node: &NodeId| lost_voters.contains(&addr(state, *node));
+    if let Some(days) = loss_per_day(state, |entry| entry.replicas.iter().all(is_lost_voter)) {
+        effect.push_str(&format!(
+            " The disks of the lost voters have the only replicas of:{days}"
+        ));
+    }
+    effect
+}
+
+/// The loss, if giving up a node that is down discards the only copy of some writes: hints that it keeps for other nodes.
+pub(super) fn of_discarded_hints(state: &ClusterState, holder: NodeId) -> Option<String> {
+    let last_day = state.today.unwrap_or(u32::MAX);
+    let mut next = Some(state.clone());
+    apply(&mut next, &Command::ForsakeHints { holder, last_day }).ok()?;
+    let is_new_loss = |entry: &PlacementEntry| entry.replicas.is_empty() && entry.from > state.epoch;
+    let days = loss_per_day(&next?, is_new_loss)?;
+    Some(format!(
+        " It may have the only copy of writes that other nodes missed. These are discarded:{days}"
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cluster::testing::state_of;
+    use common::cluster::{Level, Mark, Placement, Slot};
 
     #[test]
     fn the_node_is_named_by_its_address() {
@@ -70,10 +109,44 @@ mod tests {
         }
     }
 
+    /// The second and the third of three nodes have the only replicas of a quarter of the slots.
+    fn cluster() -> ClusterState {
+        let mut state = state_of(1..=3);
+        let owners = |slot| if slot < 4 { [2, 3] } else { [1, 2] }.map(NodeId).to_vec();
+        state.placement = Placement::new((0..16).map(owners).collect());
+        state.today = Some(20_807);
+        state.oldest_day = 20_800;
+        state
+    }
+
+    const QUARTER: &str = "2026-12-13 to 2026-12-20: up to about 25 % of each day's traces";
+
     #[test]
-    fn a_loss_is_counted_where_it_is_known() {
-        assert!(of_accepted_loss(Some(0)).contains("changes nothing"));
-        assert!(of_accepted_loss(Some(7)).contains("of 7 slots"));
-        assert!(of_accepted_loss(None).contains("will be given up"));
+    fn discarding_lost_spans_states_the_share() {
+        let mut state = cluster();
+        assert!(of_accepted_loss(&state).contains("changes nothing"));
+        state.lose_spans(&(0..4).map(Slot).collect(), 20_809);
+        assert!(of_accepted_loss(&state).ends_with(QUARTER));
+    }
+
+    #[test]
+    fn a_forced_recovery_states_the_share_that_only_the_lost_voters_have() {
+        let effect = of_forced_recovery(&cluster(), &["n2:1".to_owned(), "n3:1".to_owned()], false);
+        assert!(effect.ends_with(QUARTER), "{effect}");
+        assert!(!of_forced_recovery(&cluster(), &["n2:1".to_owned()], false).contains('%'));
+    }
+
+    #[test]
+    fn giving_up_the_only_holder_of_hints_states_the_share() {
+        let mut state = cluster();
+        state.level = Level::NEWEST;
+        assert_eq!(of_discarded_hints(&state, NodeId(1)), None);
+        for node in [2, 3] {
+            state.members.get_mut(&NodeId(node)).unwrap().mark = Some(Mark {
+                generation: 1,
+                closing: false,
+            });
+        }
+        assert!(of_discarded_hints(&state, NodeId(1)).unwrap().ends_with(QUARTER));
     }
 }

@@ -3,7 +3,9 @@
 
 use super::answers::{Status, error, from_state, not_done};
 use super::copies::{addr, copies_json};
-use super::move_effects::{of_accepted_loss, of_drain, of_removal, of_replacement};
+use super::move_effects::{
+    of_accepted_loss, of_discarded_hints, of_drain, of_forced_recovery, of_removal, of_replacement,
+};
 use crate::cluster::ProposeError;
 use axum::Json;
 use axum::Router;
@@ -184,7 +186,11 @@ async fn remove(State(status): State<Status>, trail: Trail, order: Asked<Order>)
     let leaves = !is_active && !state.placement.names(node);
     if dry_run {
         let possible = if leaves { Ok(()) } else { may_drain(&state, node) };
-        return told_if(&status, possible, &of_removal(&state, node, leaves)).await;
+        let mut effect = of_removal(&state, node, leaves);
+        if leaves || !status.cluster.live().contains(&node) {
+            effect.extend(of_discarded_hints(&state, node));
+        }
+        return told_if(&status, possible, &effect).await;
     }
     if let Err(why) = status.cluster.forsake_hints(node, leaves).await {
         return failed(why, "`vtctl members` shows whether the node is still there");
@@ -232,12 +238,15 @@ async fn repair(State(status): State<Status>, trail: Trail, asked: Asked<Repair>
     match (repair.node, repair.accept_loss, repair.majority) {
         (None, false, true) => repair_majority(&status, repair.dry_run).await,
         (Some(node), false, false) => match member(&status, &trail, Ok(Json(Which { node }))) {
-            Ok((node, state)) => replace(&status, node, repair.dry_run.then(|| of_replacement(&state, node))).await,
+            Ok((node, state)) => {
+                let effect = || of_replacement(&state, node) + &of_discarded_hints(&state, node).unwrap_or_default();
+                replace(&status, node, repair.dry_run.then(effect)).await
+            }
             Err(refused) => *refused,
         },
-        (None, true, false) if repair.dry_run => told(&of_accepted_loss(
-            status.cluster.copies().map(|copies| copies.lost.len()),
-        )),
+        (None, true, false) if repair.dry_run => {
+            from_state(&status, |state| json!({ "effect": of_accepted_loss(state) }))
+        }
         (None, true, false) => carry_out(&status, Command::AcceptLoss).await,
         _ => error(
             StatusCode::BAD_REQUEST,
@@ -270,23 +279,15 @@ async fn replace(status: &Status, node: NodeId, effect: Option<String>) -> Respo
 
 async fn repair_majority(status: &Status, dry_run: bool) -> Response {
     let lost = match status.cluster.lost_voters().await {
-        Ok(lost) => lost.join(", "),
+        Ok(lost) => lost,
         Err(why) => return error(StatusCode::CONFLICT, why),
     };
     if dry_run {
-        let missed = match status.cluster.was_left_behind() {
-            true => {
-                " Others may have gone on without this node: what was stored meanwhile is lost, if no other node has it. Answers without \
-                 it will count as partial until `vtctl repair accept-loss`."
-            }
-            false => "",
-        };
-        let effect = format!(
-            "The cluster will go on from this node, without the votes of {lost}. Do this only if their disks are lost: if one \
-             of them can be started again, start it instead, and if they run and are only cut off, wait for the network. This node will end. Its supervisor, or you, must start it \
-             again.{missed}"
+        let was_left_behind = status.cluster.was_left_behind();
+        return from_state(
+            status,
+            |state| json!({ "effect": of_forced_recovery(state, &lost, was_left_behind) }),
         );
-        return told(&effect);
     }
     match status.cluster.begin_anew().await {
         Ok(()) => Json(json!({ "note": "this node ends now, and leads the cluster when it is started again" }))

@@ -1,0 +1,116 @@
+//! States a loss of replicas as a share of the traces per day, for the administrator who has to confirm it. Pure.
+//!
+//! Traces are spread evenly over the slots, so the share of lost slots is the share of lost traces. It overstates some days: the
+//! placement history records the last day that an epoch can have spans of, but not the first one.
+
+use common::cluster::{ClusterState, Level, PlacementEntry};
+use common::date::Date;
+
+/// Days in a row that lose the same number of slots.
+struct AffectedDays {
+    first: u32,
+    last: u32,
+    slots: usize,
+}
+
+/// One indented line for each range of days, each after a line break. `None` if no entry of the placement `is_lost`.
+pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<String> {
+    let histories = state.placement.slots.iter();
+    let mut last_days: Vec<u32> = histories
+        .filter_map(|history| last_lost_day(history, &is_lost))
+        .collect();
+    if last_days.is_empty() {
+        return None;
+    }
+    last_days.sort_unstable();
+    let first_kept = state.first_day_of_any();
+    // Earlier releases go on reading the newest moved partition from the disks.
+    let safe_before = if state.level >= Level::RECOVERY {
+        state.bucket.moved_before
+    } else {
+        state.bucket.read_before
+    };
+    let mut lines = String::new();
+    let mut safe = state
+        .bucket
+        .days
+        .keys()
+        .filter(|day| (first_kept..safe_before).contains(day));
+    if let Some(first) = safe.next() {
+        let last = safe.next_back().unwrap_or(first);
+        lines.push_str(&format!("\n  {}: safe in the bucket", date_range(*first, *last)));
+    }
+    let today = state.today.unwrap_or(u32::MAX);
+    for days in affected_days(&last_days, first_kept.max(safe_before), today) {
+        let percent = (100 * days.slots).div_ceil(usize::from(state.settings.slots).max(1));
+        let range = date_range(days.first, days.last);
+        lines.push_str(&format!("\n  {range}: up to about {percent} % of each day's traces"));
+    }
+    Some(lines)
+}
+
+/// The last day of which a slot may have lost spans.
+fn last_lost_day(history: &[PlacementEntry], is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<u32> {
+    let index = history.iter().rposition(is_lost)?;
+    Some(history.get(index + 1).map_or(u32::MAX, |next| next.after_day))
+}
+
+/// `last_days` has one entry for each affected slot, in ascending order.
+fn affected_days(last_days: &[u32], mut first: u32, today: u32) -> Vec<AffectedDays> {
+    let mut ranges = Vec::new();
+    for (unaffected, last_day) in last_days.iter().enumerate() {
+        let last = today.min(*last_day);
+        if first <= last {
+            let slots = last_days.len() - unaffected;
+            ranges.push(AffectedDays { first, last, slots });
+            let Some(next) = last.checked_add(1) else { break };
+            first = next;
+        }
+    }
+    ranges
+}
+
+fn date_range(first: u32, last: u32) -> String {
+    if first == last {
+        Date(first).to_string()
+    } else {
+        format!("{} to {}", Date(first), Date(last))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::state_of;
+    use common::cluster::{DayOrigin, MovedDay, NodeId, Placement, Slot};
+    use std::sync::Arc;
+
+    /// 2026-12-20
+    const TODAY: u32 = 20_807;
+
+    #[test]
+    fn the_loss_is_a_share_of_traces_per_day_and_tiered_days_are_safe() {
+        let mut state = state_of(1..=2);
+        state.level = Level::RECOVERY;
+        state.today = Some(TODAY);
+        state.oldest_day = TODAY - 10;
+        state.placement = Placement::new(vec![vec![NodeId(1)]; 16]);
+        let bucket = Arc::make_mut(&mut state.bucket);
+        bucket.moved_before = TODAY - 6;
+        for day in [TODAY - 9, TODAY - 7] {
+            bucket.days.insert(day, MovedDay::new(Vec::new(), DayOrigin::Own));
+        }
+        let estimate = |state: &ClusterState| loss_per_day(state, |entry| entry.replicas.is_empty());
+        assert_eq!(estimate(&state), None);
+
+        state.lose_spans(&(0..2).map(Slot).collect(), TODAY - 4);
+        state.lose_spans(&(2..4).map(Slot).collect(), TODAY + 2);
+        let expected = [
+            "",
+            "  2026-12-11 to 2026-12-13: safe in the bucket",
+            "  2026-12-14 to 2026-12-16: up to about 25 % of each day's traces",
+            "  2026-12-17 to 2026-12-20: up to about 13 % of each day's traces",
+        ];
+        assert_eq!(estimate(&state), Some(expected.join("\n")));
+    }
+}
