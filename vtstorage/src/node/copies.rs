@@ -45,7 +45,8 @@ fn reasons(state: &ClusterState, copies: Option<&Copies>) -> Vec<String> {
     let counted = [
         (
             copies.lost.len(),
-            "slots have spans that are on no node any more (`vtctl repair accept-loss` gives them up)",
+            "slots have spans that are on no node any more (waiting does not bring them back: `vtctl discard-lost-spans` shows \
+             the loss per day, and accepts it)",
         ),
         (copies.to_copy, "copies of slots are to be made"),
         (copies.to_move, "copies of slots are to change places"),
@@ -205,7 +206,7 @@ mod tests {
             "n1:1 does not answer",
             "n2:1 runs, and has not received all writes",
             "on n1:1 only",
-            "accept-loss",
+            "discard-lost-spans",
             "4 copies",
             "n3:1 has 1 damaged parts",
             "transfers resume",

@@ -80,7 +80,7 @@ fn note(status: &Status) -> Option<String> {
     trouble.or_else(|| {
         let addr = node.strayed()?;
         Some(format!(
-            "{addr} had gone on without the others (`vtctl repair majority`). It comes back by itself, with what was stored there \
+            "{addr} had gone on without the others (`vtctl unsafe-force-recovery`). It comes back by itself, with what was stored there \
              meanwhile: there is nothing to do but to start its process again, should nobody else do that"
         ))
     })
@@ -115,7 +115,7 @@ async fn overview(State(status): State<Status>) -> Response {
             "out_of_sync": copies.as_ref().map(|copies| ids(&copies.missing)),
             "out_of_sync_addrs": copies.as_ref().map(|copies| addrs(state, &copies.missing)),
             "settings": settings_json(state),
-            "flags_that_differ": differing(status.flags, &state.settings),
+            "flags_that_differ": differing(status.flags, state),
             "waiting": all_waiting(&status, state),
             "oldest_day": state.oldest_day,
             "bin": bin::of_cluster(state, &status.engine),
