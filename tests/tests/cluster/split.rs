@@ -1,4 +1,4 @@
-//! An operator takes nodes for lost that are only cut off, and has the node on the smaller side go on (`vtctl repair majority`). Both
+//! An operator takes nodes for lost that are only cut off, and has the node on the smaller side go on (`vtctl unsafe-force-recovery`). Both
 //! sides take spans. When the network is mended, they find together by themselves.
 
 use super::cut_network::in_network;

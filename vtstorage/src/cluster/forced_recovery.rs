@@ -254,7 +254,7 @@ impl Core {
                 if self.strayed.heard(addr) {
                     tracing::warn!(
                         addr,
-                        "a node had gone on without the others (`vtctl repair majority`): it comes back to them now"
+                        "a node had gone on without the others (`vtctl unsafe-force-recovery`): it comes back to them now"
                     );
                 }
             }

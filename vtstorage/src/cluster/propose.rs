@@ -192,7 +192,7 @@ impl Proposer {
         (!silent.is_empty() && silent.len() * 2 >= voters.len()).then(|| {
             format!(
                 "{} of the {} storage nodes that vote do not answer ({}), and without a majority of them the cluster cannot be \
-                 changed. Start them again; if their disks are lost, see `vtctl repair majority`",
+                 changed. Start them again; if their disks are lost, see `vtctl unsafe-force-recovery`",
                 silent.len(),
                 voters.len(),
                 silent.join(", ")

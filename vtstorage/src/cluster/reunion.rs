@@ -1,4 +1,4 @@
-//! How two parts of a cluster find together. One of its nodes has begun the consensus anew (`vtctl repair majority`) though the others
+//! How two parts of a cluster find together. One of its nodes has begun the consensus anew (`vtctl unsafe-force-recovery`) though the others
 //! were only cut off, and both parts have gone on. Once they reach each other, the part that was begun anew gives way: each of its nodes
 //! goes back to the consensus that it had before, as if it had been away since, and has the cluster take in what was stored meanwhile.
 //!

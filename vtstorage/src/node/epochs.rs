@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// More epochs than ever begin while a node is behind for a moment. After `vtctl repair majority` many are left out.
+/// More epochs than ever begin while a node is behind for a moment. After `vtctl unsafe-force-recovery` many are left out.
 const SKIPPED: u32 = 1_000;
 
 /// The epochs as this node came to know them, by its monotonic clock. Clones share it.

@@ -14,7 +14,7 @@ pub(super) enum Trouble {
     )]
     Disk(SilentDisk),
     #[error(
-        "the cluster has split: {own} and {rival} go on without each other, as `vtctl repair majority` was carried out on two nodes. \
+        "the cluster has split: {own} and {rival} go on without each other, as `vtctl unsafe-force-recovery` was carried out on two nodes. \
          Choose one of them to go on. Stop the other one, move its --storageDataPath away, and start it: it joins the first"
     )]
     Split { own: String, rival: String },
@@ -24,7 +24,7 @@ pub(super) enum Trouble {
     )]
     Removed,
     #[error(
-        "this node had gone on without the others (`vtctl repair majority`). It is back, and the cluster takes in now what was stored \
+        "this node had gone on without the others (`vtctl unsafe-force-recovery`). It is back, and the cluster takes in now what was stored \
          here meanwhile"
     )]
     Back,

@@ -1,5 +1,5 @@
 //! What follows when a part of the cluster comes back that had gone on without the others: an operator had one of its nodes begin the
-//! consensus anew (`vtctl repair majority`) while the others were only cut off. Both parts have taken spans meanwhile. Pure, as all of
+//! consensus anew (`vtctl unsafe-force-recovery`) while the others were only cut off. Both parts have taken spans meanwhile. Pure, as all of
 //! [`crate::cluster::apply`].
 //!
 //! The part that comes back has written under epochs that the others never had: see [`ClusterState::begun`]. So its history fits into

@@ -38,7 +38,7 @@ impl ForgottenReconciler {
             known = state.version,
             named,
             "insert or select nodes know a later state of the cluster than all storage nodes, whose disks were put back to earlier \
-             states: spans are missing. Answers count as partial until `vtctl repair accept-loss`"
+             states: spans are missing. Answers count as partial until `vtctl discard-lost-spans`"
         );
         let (version, last_day) = (named, core.last_day());
         if let Err(error) = core.proposer.propose(Command::AdmitLoss { version, last_day }).await {
