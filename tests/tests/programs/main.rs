@@ -10,6 +10,7 @@ mod balanced;
 mod cluster_tls;
 mod erasure;
 mod genai;
+mod import_loop;
 mod isolation;
 mod keep_rules;
 mod little_memory;
