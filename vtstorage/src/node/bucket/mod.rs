@@ -4,6 +4,7 @@
 //! | File | What it does |
 //! |---|---|
 //! | `read` | Answers queries from the disk and the bucket together |
+//! | `closing`, `reopen` | Makes partitions read-only when they are due, and writable again on request |
 //! | `copy` | Writes this node's part of a day, and compares |
 //! | `lead`, `rewrite` | The leader's duties: the next day, letting go, retention, erasing |
 //! | `thin` | The leader thins days that have moved whole |
@@ -17,6 +18,7 @@
 //! has left undone is found again.
 
 mod adopt;
+mod closing;
 mod config;
 mod copy;
 mod home;
@@ -26,6 +28,7 @@ mod ledger;
 mod marker;
 mod merge;
 mod read;
+mod reopen;
 mod repair;
 mod report;
 mod rewrite;
@@ -39,6 +42,7 @@ mod thin;
 pub use config::OldDaysConfig;
 
 use super::NodeKeeper;
+use super::closing_gate::ClosingGate;
 use super::epochs::Epochs;
 use crate::bucket::{Bucket, BucketError, Run};
 use crate::cluster::ClusterNode;
@@ -170,6 +174,7 @@ pub struct NodeBucket {
 /// What the loop remembers between its rounds. All of it can be found again.
 #[derive(Default)]
 struct Memory {
+    closing: ClosingGate,
     lead: lead::Leading,
     stock: stock::Stocked,
     swept: sweep::Swept,
@@ -248,9 +253,10 @@ impl NodeBucket {
         // If it fails, the second one below says why.
         let _recorded = self.sweep_if_due(bucket, &mut memory.swept).await;
         let led = self.lead(bucket, memory).await;
+        let closed = self.close_if_due(bucket, &mut memory.closing).await;
         let copied = self.take_part(bucket, &mut memory.swept).await;
         let swept = self.sweep_if_due(bucket, &mut memory.swept).await;
-        led.and(copied).and(swept).and(stocked).and(forgotten)
+        led.and(closed).and(copied).and(swept).and(stocked).and(forgotten)
     }
 
     /// It needs neither the bucket nor the lease, so that days expire while the bucket is lost. Only the lease holder deletes them.
@@ -291,15 +297,6 @@ impl NodeBucket {
 }
 
 impl Agreed {
-    /// Earlier days are to be moved: they are old enough, or a predecessor has moved them, and they can be adopted only afterwards.
-    fn due_before(&self, policy: &Policy) -> u32 {
-        let today = self.facts.today;
-        let last_to_adopt = self.days.to_adopt(self.facts.first_day).map(|(_, day)| day).max();
-        // Yesterday still accepts spans.
-        let adopted_before = last_to_adopt.map_or(0, |day| day + 1).min(today.saturating_sub(1));
-        today.saturating_sub(policy.after_days).max(adopted_before)
-    }
-
     /// How many past days are kept, by any tenant and with the trash.
     fn days_kept(&self) -> u32 {
         self.facts.today.saturating_sub(self.facts.first_day)

@@ -2,7 +2,7 @@
 
 use super::lease::LeaseStatus;
 use super::ledger::Agreed;
-use super::{LOOK, NodeBucket, Trouble, repair, take_over};
+use super::{LOOK, NodeBucket, Trouble, reopen, repair, take_over};
 use crate::bucket::Bucket;
 use axum::extract::State;
 use axum::middleware::from_fn;
@@ -27,6 +27,7 @@ impl NodeBucket {
             .route("/cluster/bucket", get(show).post(repair::handle_discard))
             .route("/cluster/bucket/repair", post(repair::handle_repair))
             .route("/cluster/bucket/take-over", post(take_over::handle))
+            .route("/cluster/reopen", post(reopen::reopen))
             .layer(from_fn(count_requests))
             .with_state(self.clone())
     }
@@ -73,7 +74,8 @@ impl NodeBucket {
             .filter(|_| self.is_needed() || self.ledger.state().is_some());
         let url = self.bucket.as_ref().map(Bucket::url).or(home.map(|home| &*home.url))?;
         let now = self.ledger.agreed().await.ok()??;
-        let on_disk = self.engine.days_before(now.due_before(&self.policy));
+        let after_days = self.schedule().value.after_days;
+        let on_disk = self.engine.days_before(now.facts.today.saturating_sub(after_days));
         let waiting = on_disk.range(now.days.moved_before..).count();
         let size = |(day, moved): (&u32, &MovedDay)| {
             let record = now.facts.keeping.days.get(day);
@@ -82,7 +84,7 @@ impl NodeBucket {
         Some(BucketReport {
             url: url.to_owned(),
             folder: now.days.home.as_ref().map(|home| home.folder.clone()),
-            after_days: self.policy.after_days,
+            after_days,
             days: now.days.days.iter().map(size).collect(),
             on_disks_from: now.days.on_disks_from,
             moving: now.days.moving().map(|moving| moving.day),
@@ -130,6 +132,9 @@ impl NodeBucket {
             return Some(
                 "work on the bucket waits until all storage nodes run this release: upgrade all of them".to_owned(),
             );
+        }
+        if let Some(blocker) = self.schedule().blocker {
+            return Some(format!("the oldest day waits: {blocker}"));
         }
         let why = match (&now.facts.holders, now.days.moving()) {
             (_, Some(_)) => return None,

@@ -3,4 +3,5 @@
 mod alone;
 mod in_cluster;
 mod killed;
+mod lost_replicas;
 mod recovered;
