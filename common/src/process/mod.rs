@@ -14,6 +14,6 @@ pub use at_once::end_at_once;
 pub use available_memory::{available_memory, is_memory_nearly_full, memory_beside};
 pub use error::SetupError;
 pub use front::FrontNode;
-pub use program::{Connections, ProgramError, main};
+pub use program::{Connections, ProgramError, check_stack_size, main};
 pub use service::Service;
 pub use signal::{Termination, leave_on_signal};

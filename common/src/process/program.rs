@@ -19,6 +19,23 @@ pub enum ProgramError {
     /// The runtime.
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    #[error("RUST_MIN_STACK must be from 2097152 (2 MiB) to 268435456 (256 MiB), or unset")]
+    StackSize,
+}
+
+/// Rust takes the stack size of new threads from `RUST_MIN_STACK`. The limits on nested input rely on the default of 2 MiB, and
+/// threads with huge stacks cannot be started: both would abort the process.
+///
+/// # Errors
+/// When the variable has such a value. Rust ignores one that is not a number.
+pub fn check_stack_size() -> Result<(), ProgramError> {
+    let size = std::env::var("RUST_MIN_STACK")
+        .ok()
+        .and_then(|size| size.parse::<usize>().ok());
+    match size {
+        Some(size) if !(2 << 20..=256 << 20).contains(&size) => Err(ProgramError::StackSize),
+        _ => Ok(()),
+    }
 }
 
 /// How many threads serve connections. What takes long is done on others.
@@ -73,6 +90,7 @@ fn start(
     logger: &LoggerConfig,
 ) -> Result<(tokio::runtime::Runtime, Metrics), ProgramError> {
     init_logging(logger)?;
+    check_stack_size()?;
     open_files::raise_limit();
     let metrics = Metrics::install(name, env!("CARGO_PKG_VERSION"))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -41,6 +41,15 @@ fn each_layer_overrides_the_one_below() {
 }
 
 #[test]
+fn a_stack_size_that_would_abort_the_process_is_refused() {
+    for size in ["1", "1000000000000000"] {
+        let finished = Options::default().env("RUST_MIN_STACK", size).run();
+        assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
+        assert!(finished.stderr.contains("RUST_MIN_STACK"), "{}", finished.stderr);
+    }
+}
+
+#[test]
 fn mistakes_are_named_with_the_nearest_right_name() {
     let finished = Options::default().flag("--retentionPerod=3d").run();
     assert_eq!(finished.status.code(), Some(2));
