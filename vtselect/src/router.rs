@@ -3,7 +3,7 @@
 use crate::SelectConfig;
 use crate::erase::{self, EraseApi, Erasers};
 use crate::export;
-use crate::http::{count_bodies, mark_estimated, tell_price};
+use crate::http::{add_partial_reason, count_bodies, mark_estimated, tell_price};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
@@ -194,6 +194,7 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
 fn answering(router: Router, runner: &QueryRunner) -> Router {
     router
         .layer(from_fn(mark_estimated))
+        .layer(from_fn(add_partial_reason))
         .layer(from_fn(tell_price))
         .layer(from_fn_with_state(runner.body_memory().clone(), count_bodies))
         .layer(from_fn(count_requests))
@@ -465,7 +466,7 @@ mod tests {
             if !context.is_partial_allowed() {
                 return Err(QueryError::Unavailable("a node is away".into()));
             }
-            context.mark_partial();
+            context.partial().set_because("the bucket is down");
             let span = Span {
                 trace_id: TraceId([7; 16]),
                 ..Span::default()
@@ -488,7 +489,7 @@ mod tests {
         (status, marked, String::from_utf8(body.to_vec()).unwrap())
     }
 
-    const TRACES: &str = "/select/jaeger/api/traces?service=x";
+    const TRACES: &str = "/select/jaeger/api/traces?traceID=07070707070707070707070707070707";
     const ROWS: &str = "/select/logsql/query?query=*";
     const STATS: &str = "/select/logsql/stats_query?query=*|stats+count()";
 
@@ -523,6 +524,54 @@ mod tests {
                 (status, status == 200),
                 "{flag:?} {path}{parameter}: {body}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_partial_search_without_matches_fails_with_its_cause_unless_the_request_accepts_it() {
+        for (path, status_if_accepted) in [
+            ("/select/jaeger/api/traces?service=x", 200),
+            ("/select/jaeger/api/traces?traceID=9", 200),
+            ("/select/jaeger/api/traces/9?", 502),
+            ("/select/jaeger/api/v3/traces/9?", 502),
+            ("/select/tempo/api/search?q=%7Bname%3D%22x%22%7D", 200),
+            ("/select/tempo/api/traces/9?", 502),
+            ("/select/tempo/api/v2/traces/9?", 200),
+            ("/select/zipkin/api/v2/traces?serviceName=x", 502),
+            ("/select/logsql/query?query=name:=x", 200),
+            ("/select/logsql/query?query=name:=x|fields+name&format=csv", 200),
+            ("/select/logsql/traces?query=name:=x", 200),
+        ] {
+            let (status, _, body) = ask_short(AllowPartial::All, path).await;
+            assert!(
+                status == 502 && body.contains("the bucket is down"),
+                "{path}: {status} {body}"
+            );
+            let (status, marked, body) =
+                ask_short(AllowPartial::All, &format!("{path}&allow_partial_response=1")).await;
+            assert_eq!((status, marked), (status_if_accepted, status == 200), "{path}: {body}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_partial_result_names_its_cause_in_a_header_and_in_warnings() {
+        for path in [
+            TRACES,
+            "/select/jaeger/api/services",
+            "/select/tempo/api/v2/traces/07070707070707070707070707070707",
+        ] {
+            let request = Request::get(path).body(Body::empty()).unwrap();
+            let response = router(&SelectConfig::default(), Arc::new(Short))
+                .oneshot(request)
+                .await
+                .unwrap();
+            assert_eq!(
+                header(&response, "x-partial-reason"),
+                Some("the bucket is down"),
+                "{path}"
+            );
+            let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+            assert!(String::from_utf8_lossy(&body).contains("the bucket is down"), "{path}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! The limits of one query: deadline, cancellation, memory; and whether its answer may be, or is, short.
 
 use super::memory::Memory;
-use super::{CostMeter, QueryError, SharedMemory, Usage};
+use super::{CostMeter, PartialMark, QueryError, SharedMemory, Usage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ struct Limits {
     for_erasure: AtomicBool,
     /// 0 where there is none
     first_version: AtomicU64,
-    partial: AtomicBool,
+    partial: PartialMark,
     estimated: AtomicBool,
     thinned: ThinnedMark,
     counts_rows: AtomicBool,
@@ -41,7 +41,7 @@ impl Limits {
             partial_allowed: AtomicBool::new(false),
             for_erasure: AtomicBool::new(false),
             first_version: AtomicU64::new(0),
-            partial: AtomicBool::new(false),
+            partial: PartialMark::default(),
             estimated: AtomicBool::new(false),
             thinned: ThinnedMark::default(),
             counts_rows: AtomicBool::new(false),
@@ -249,12 +249,17 @@ impl QueryContext {
 
     /// Notes that the answer leaves something out. To be called before the part that follows is handed over.
     pub fn mark_partial(&self) {
-        self.whole().partial.store(true, Ordering::Release);
+        self.partial().set();
     }
 
     /// Whether what was handed over so far leaves something out; of the whole answer, once it has ended.
     pub fn is_partial(&self) -> bool {
-        self.whole().partial.load(Ordering::Acquire)
+        self.partial().is_set()
+    }
+
+    /// Whether the result of the whole query is partial, and why.
+    pub fn partial(&self) -> &PartialMark {
+        &self.whole().partial
     }
 
     /// Of the whole query.

@@ -111,6 +111,7 @@ impl Assembly {
     pub fn add(&mut self, frame: AnswerFrame) -> Result<Option<Received>, QueryError> {
         if let Some(end) = frame.end {
             self.context.thinned().set_if(end.thinned);
+            self.context.partial().add_cause(&end.partial_cause);
             let (requests, price) = (end.bucket_requests, end.bucket_price);
             self.context.cost().add(BucketCost { requests, price });
             return match self.part {

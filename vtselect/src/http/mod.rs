@@ -11,5 +11,5 @@ mod price;
 pub use body::{count_bodies, read_body};
 pub use estimated::{ESTIMATED, answer_with, mark_estimated, with_estimated_header};
 pub use params::Params;
-pub use partial::mark_partial;
+pub use partial::{add_partial_reason, mark_partial, partial_warning, track_partial};
 pub use price::{answer_with_cost, tell_price};

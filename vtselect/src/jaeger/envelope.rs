@@ -22,8 +22,8 @@ pub(crate) struct Envelope {
     /// What comes before `out`
     before: Vec<Bytes>,
     pub out: Vec<u8>,
-    /// Something could not be reached and is left out
-    pub partial: bool,
+    /// Set if the result is partial
+    pub warning: Option<String>,
 }
 
 /// The body of a successful answer.
@@ -34,9 +34,6 @@ pub(crate) struct Written {
     /// Something could not be reached and is left out
     pub partial: bool,
 }
-
-/// What is said to whoever looks at an answer without all traces or spans.
-pub(crate) const PARTIAL: &str = "some storage nodes cannot be reached: the answer may be incomplete";
 
 /// Fewer bytes are copied: pieces cost something too.
 const COPIED: usize = 4 << 10;
@@ -52,7 +49,7 @@ impl Envelope {
         Self {
             before: Vec::new(),
             out,
-            partial: false,
+            warning: None,
         }
     }
 
@@ -67,13 +64,13 @@ impl Envelope {
         out.extend_from_slice(b",\"total\":");
         json::unsigned(out, total as u64);
         out.extend_from_slice(b",\"limit\":0,\"offset\":0,\"errors\":");
-        if missing.is_empty() && !self.partial {
+        if missing.is_empty() && self.warning.is_none() {
             out.extend_from_slice(b"null}");
         } else {
             out.push(b'[');
-            if self.partial {
+            if let Some(warning) = &self.warning {
                 out.extend_from_slice(b"{\"msg\":");
-                json::string(out, PARTIAL);
+                json::string(out, warning);
                 out.extend_from_slice(b"},");
             }
             for MissingTrace(id) in missing {
@@ -91,7 +88,7 @@ impl Envelope {
         }
         Written {
             body,
-            partial: self.partial,
+            partial: self.warning.is_some(),
         }
     }
 }
@@ -150,11 +147,6 @@ impl FailureForm for JaegerForm {
 }
 
 impl ApiError {
-    /// Whether a trace exists is not known while something cannot be reached.
-    pub(crate) fn trace_not_reached() -> Self {
-        Self::new(StatusCode::BAD_GATEWAY, format!("trace not found: {PARTIAL}"))
-    }
-
     pub(crate) fn trace_not_found() -> Self {
         Self::new(StatusCode::NOT_FOUND, "trace not found")
     }

@@ -22,8 +22,6 @@ use tokio::runtime::Handle;
 const ESTIMATED: &str = "ESTIMATED: some of these days are thinned. Counts, rates and quantiles are estimated from the traces that \
                          were kept, and most ordinary traces are gone.";
 
-const PARTIAL: &str = "PARTIAL ANSWER: some storage nodes could not be reached, and their spans are missing.";
-
 pub(super) struct Asker {
     pub(super) by: Caller,
     pub(super) tenant: TenantId,
@@ -63,9 +61,9 @@ pub(super) async fn run(runner: &QueryRunner, asker: Asker, tool: &'static Tool,
     if let (Ok(report), true) = (&mut outcome, session.context().thinned().is_set()) {
         report.warn(ESTIMATED);
     }
-    if session.is_partial() {
+    if let Some(warning) = session.partial().warning() {
         let (Ok(report) | Err(Refusal(report))) = &mut outcome;
-        report.warn(PARTIAL);
+        report.warn(&format!("PARTIAL ANSWER: {warning}."));
     }
     outcome
 }

@@ -23,6 +23,7 @@ const CANDIDATES: usize = 2_000;
 
 /// Explains why a selection has no spans. `beside` are conditions of other filters of the call. Where it has some, `otherwise` is said.
 pub(super) fn explain(inquiry: &Inquiry, selection: &Selection, beside: Vec<Condition>, otherwise: &str) -> Outcome {
+    inquiry.session.partial().check_empty_result()?;
     let (range, staged) = (selection.range, staged(selection));
     let own = with_filters(selection.conditions.clone())?;
     let together = own.iter().fold(Filter::All, |all, (_, filter)| all.and(filter.clone()));

@@ -4,13 +4,11 @@ use super::compute::Value;
 use super::label::Labels;
 use super::lower::Steps;
 use super::series::Series;
-use crate::http::{json, mark_partial};
+use crate::http::{json, mark_partial, partial_warning};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use std::fmt::{self, Display, Formatter};
 use std::io::Write as _;
-
-const PARTIAL: &str = "some storage nodes could not be reached: numbers are too low";
 
 /// An answer whose data `write` appends.
 pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
@@ -26,7 +24,8 @@ pub(super) fn success_with(warnings: &[&str], partial: bool, write: impl FnOnce(
     }
     body.extend_from_slice(b"\"data\":");
     write(&mut body);
-    let warnings = warnings.iter().copied().chain(partial.then_some(PARTIAL));
+    let incomplete = partial.then(partial_warning);
+    let warnings = warnings.iter().copied().chain(incomplete.as_deref());
     let warnings: Vec<&str> = warnings.collect();
     if !warnings.is_empty() {
         body.extend_from_slice(b",\"warnings\":");

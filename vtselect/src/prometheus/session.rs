@@ -60,11 +60,11 @@ impl PromqlSession {
             let Answer::Groups { groups, .. } = self.ask(plan.clone()).await? else {
                 return Err(ApiError::unexpected());
             };
-            let partial = self.session.is_partial();
+            let partial_cause = self.session.partial().cause();
             let estimated = self.is_estimated();
             Ok(Answered {
                 groups,
-                partial,
+                partial_cause,
                 estimated,
                 thinned: self.is_of_thinned_days(),
             })
@@ -76,8 +76,8 @@ impl PromqlSession {
             answer = self.shared_plans.ask(text, ask) => answer?,
             ended = context.ended() => return Err(ended.into()),
         };
-        if answer.partial {
-            context.mark_partial();
+        if let Some(cause) = &answer.partial_cause {
+            context.partial().set_because(cause);
         }
         context.thinned().set_if(answer.thinned);
         if answer.estimated {

@@ -16,8 +16,8 @@ pub(super) struct SharedPlans(Mutex<HashMap<String, (usize, Arc<SharedPlan>)>>);
 #[derive(Default)]
 pub(super) struct Answered {
     pub(super) groups: Groups,
-    /// Something could not be reached and is left out
-    pub(super) partial: bool,
+    /// Why something is left out, if anything is
+    pub(super) partial_cause: Option<String>,
     /// Some numbers are those of a sample
     pub(super) estimated: bool,
     /// Some are of a thinned day

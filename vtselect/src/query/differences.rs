@@ -115,7 +115,7 @@ pub async fn differences(
         return Err(QueryError::unexpected());
     };
     Ok(Differences {
-        partial: whole.partial,
+        partial: whole.partial.is_set(),
         ..compared.read(&groups)
     })
 }

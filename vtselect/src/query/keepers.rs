@@ -70,9 +70,14 @@ impl Keepers {
 
     /// Asks all stores.
     pub(crate) async fn reports(&self) -> Vec<KeeperReport> {
+        self.reports_within(REPORT).await
+    }
+
+    /// As [`Self::reports`], with a shorter time limit.
+    pub(crate) async fn reports_within(&self, limit: Duration) -> Vec<KeeperReport> {
         let ask = |(name, keeper): (String, Option<Arc<dyn Keeper>>)| async move {
             let report = match keeper {
-                Some(keeper) => within(REPORT, keeper.report()).await,
+                Some(keeper) => within(limit, keeper.report()).await,
                 None => Err(WriteError::Unavailable("its address is not known".to_owned())),
             };
             KeeperReport { name, report }

@@ -1,4 +1,4 @@
-//! Whether an answer may be given although some storage nodes cannot be reached.
+//! Whether an answer may be given although some storage nodes or the bucket cannot be read.
 
 use crate::http::Params;
 use clap::ValueEnum;

@@ -6,8 +6,8 @@ use super::messages::WithMessages;
 use super::{AllowPartial, AnswerKind, Failure, FailureForm, GigabytePrice, QuerySession, asked_for_partial};
 use crate::SelectConfig;
 use crate::genai::Prices;
-use crate::http::{Params, answer_with, answer_with_cost};
-use common::contract::{QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
+use crate::http::{Params, answer_with, answer_with_cost, track_partial};
+use common::contract::{PartialMark, QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
 use common::ids::{TenantId, TraceId};
 use common::process::{is_memory_nearly_full, memory_beside};
 use common::query::{Answer, Plan};
@@ -58,19 +58,29 @@ impl QueryRequest {
     ) -> Result<Self, Failure<F>> {
         Ok(Self {
             by: by.clone(),
-            text: text.to_owned(),
+            text: shown_text(text, params).map_err(Failure::bad_request)?,
             kind,
             partial: asked_for_partial(params).map_err(Failure::bad_request)?,
         })
     }
 }
 
+/// The text of a query for logs and the list of running queries. `redact_query=1` hides it: a search for a person's data must not
+/// leave that data in a log.
+fn shown_text(text: &str, params: &Params) -> Result<String, String> {
+    match params.get("redact_query") {
+        None | Some("0" | "false") => Ok(text.to_owned()),
+        Some("1" | "true") => Ok("(redacted)".to_owned()),
+        Some(other) => Err(format!("redact_query must be 1 or 0; got {other:?}")),
+    }
+}
+
 /// The answer to a plan.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, Debug)]
 pub struct QueryAnswer {
     pub answer: Answer,
-    /// Something could not be reached and is left out
-    pub partial: bool,
+    /// Set if something could not be read and is left out
+    pub partial: PartialMark,
 }
 
 impl QueryRunner {
@@ -129,6 +139,11 @@ impl QueryRunner {
         self.keepers.get()?.why_missing(trace).await
     }
 
+    /// The stores that report on thinning and the bucket, if they were given.
+    pub(crate) fn keepers(&self) -> Option<&Keepers> {
+        self.keepers.get().map(Arc::as_ref)
+    }
+
     /// The limits of tenants, if there are any.
     pub fn quotas(&self) -> Option<&Arc<Quotas>> {
         self.quotas.as_ref()
@@ -161,7 +176,7 @@ impl QueryRunner {
         session.answered();
         Ok(QueryAnswer {
             answer,
-            partial: session.is_partial(),
+            partial: session.partial().clone(),
         })
     }
 
@@ -198,6 +213,10 @@ impl QueryRunner {
     fn listed(&self, tenant: TenantId, timeout: Duration, asked: QueryRequest) -> QuerySession {
         let context = QueryContext::sharing(timeout, usize::MAX, self.memory.clone());
         context.allow_partial(self.allow_partial.allows(asked.kind, asked.partial));
+        if asked.partial == Some(true) {
+            context.partial().set_requested();
+        }
+        track_partial(context.partial());
         answer_with(context.thinned());
         answer_with_cost(context.cost());
         let QueryRequest { by, text, .. } = asked;
@@ -287,6 +306,23 @@ mod tests {
     use common::tenancy::Tenants;
     use futures::StreamExt;
     use tokio::sync::mpsc;
+
+    #[test]
+    fn a_request_can_keep_its_text_out_of_logs() {
+        let text = |query| {
+            let params = Params::parse(Some(query));
+            QueryRequest::new::<crate::query::PlainText>(
+                &Caller::default(),
+                "ann@example.com",
+                AnswerKind::Numbers,
+                &params,
+            )
+            .map(|request| request.text)
+        };
+        assert_eq!(text("").unwrap(), "ann@example.com");
+        assert_eq!(text("redact_query=1").unwrap(), "(redacted)");
+        assert!(text("redact_query=yes").is_err());
+    }
 
     /// A source whose answers never come; it reports the context of each query.
     struct Stuck(mpsc::Sender<QueryContext>);

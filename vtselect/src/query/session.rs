@@ -4,7 +4,7 @@
 use super::admission::Turn;
 use super::keepers::Keepers;
 use crate::genai::Prices;
-use common::contract::{AnswerStream, CancelOnDrop, QueryContext, QueryError, SpanSource, collect};
+use common::contract::{AnswerStream, CancelOnDrop, PartialMark, QueryContext, QueryError, SpanSource, collect};
 use common::ids::{TenantId, TraceId};
 use common::query::{Answer, Plan, ScanStats};
 use common::running::AtWork;
@@ -89,6 +89,11 @@ impl QuerySession {
     /// Whether what was answered so far leaves something out that could not be reached.
     pub fn is_partial(&self) -> bool {
         self.context.is_partial()
+    }
+
+    /// Whether the result is partial so far, and why.
+    pub fn partial(&self) -> &PartialMark {
+        self.context.partial()
     }
 
     /// The parts of the answer to one plan. Dropping them ends this plan only.

@@ -98,7 +98,7 @@ impl Call {
             let more = api.runner.run(of_other, self.asked()?).await?;
             whole.answer.merge(more.answer);
             whole.answer.finish(&plan);
-            whole.partial |= more.partial;
+            whole.partial.include(&more.partial);
         }
         Ok(whole)
     }

@@ -132,6 +132,9 @@ impl Searching {
         if self.wanted == 0 {
             self.pieces.clear();
         }
+        if self.pieces.is_empty() && self.known.is_empty() {
+            self.asking.context().partial().check_empty_result()?;
+        }
         self.progress.stats.add(&stats);
         self.progress.done = self.progress.parts - self.pieces.len() as u32;
         self.progress.partial = self.asking.is_partial();

@@ -19,6 +19,9 @@ pub(super) async fn compare(State(api): State<Arc<UiApi>>, call: Call) -> Result
     };
     let session = call.begin(&api).await?;
     let compared = call.reader(&session).compare(one, other).await?;
+    if matches!(compared, Compared::NotStored(_)) {
+        session.partial().check_empty_result()?;
+    }
     let written = session.work(move |_| {
         Ok::<_, ApiError>(match compared {
             Compared::Both(comparison) => write(&comparison),

@@ -53,6 +53,9 @@ pub(super) async fn message(State(api): State<Arc<UiApi>>, call: Call) -> Result
     let session = call.begin(&api).await?;
     let text = call.reader(&session).whole_text(trace, span, &hash).await?;
     session.answered();
+    if text.is_none() {
+        session.partial().check_not_found()?;
+    }
     let text = text.ok_or_else(|| ApiError::not_found("this message is not stored"))?;
     let body = json!({"text": text}).to_string();
     Ok(json_response(body.into_bytes(), session.is_partial()))

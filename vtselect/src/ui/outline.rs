@@ -40,6 +40,9 @@ pub(super) async fn outline(State(api): State<Arc<UiApi>>, call: Call) -> Result
     let attributes = attributes.collect();
     let session = call.begin(&api).await?;
     let outlines = call.reader(&session).outlines(&ids, attributes).await?;
+    if outlines.is_empty() {
+        session.partial().check_empty_result()?;
+    }
     let partial = session.is_partial();
     let body = session.work(move |_| write(outlines, explains, partial)).await?;
     session.answered();

@@ -6,13 +6,16 @@ use super::counters::Counters;
 use super::edges::edges;
 use super::growth::Sizes;
 use super::stores::{Node, Stores, days};
-use axum::Json;
+use crate::query::KeeperReport;
 use axum::extract::State;
+use axum::{Extension, Json};
+use common::access::{Right, Visitor};
 use common::cluster::{BinFigures, Copies};
 use common::date::Date;
 use common::telemetry::Metrics;
 use common::time::UnixNanos;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,8 +85,13 @@ struct Warning {
 }
 
 /// `GET /select/ui/status`.
-pub(super) async fn status(State(api): State<Arc<UiApi>>, call: Call) -> Json<Status> {
-    let (times, (stores, spans_per_second)) = tokio::join!(times(&api, &call), measured(&api));
+pub(super) async fn status(
+    State(api): State<Arc<UiApi>>,
+    visitor: Option<Extension<Visitor>>,
+    call: Call,
+) -> Json<Status> {
+    let (times, (stores, spans_per_second), reports) = tokio::join!(times(&api, &call), measured(&api), reports(&api));
+    let is_admin = visitor.is_none_or(|visitor| visitor.may(Right::Admin));
     let counters = api.program.metrics.as_ref().map(Metrics::render).unwrap_or_default();
     Json(Status {
         version: env!("CARGO_PKG_VERSION"),
@@ -97,6 +105,7 @@ pub(super) async fn status(State(api): State<Arc<UiApi>>, call: Call) -> Json<St
         warnings: of_copies(&stores.copies)
             .into_iter()
             .chain(stores.nodes.iter().flat_map(of_node))
+            .chain(bucket_warnings(&reports, is_admin))
             .collect(),
         nodes: stores.nodes,
     })
@@ -150,6 +159,39 @@ fn of_copies(copies: &Copies) -> Option<Warning> {
         _ => format!("spans of {parts} slots {what}"),
     };
     Some(Warning { text, runbook })
+}
+
+async fn reports(api: &UiApi) -> Vec<KeeperReport> {
+    match api.runner.keepers() {
+        Some(keepers) => keepers.reports_within(LEAST).await,
+        None => Vec::new(),
+    }
+}
+
+/// One warning for each distinct bucket error. Only admins get its text, which may name hosts and access keys.
+fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
+    let mut nodes_by_message: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for node in reports {
+        let Some(bucket) = node.report.as_ref().ok().and_then(|report| report.bucket.as_ref()) else {
+            continue;
+        };
+        let message = match &bucket.trouble {
+            None => continue,
+            Some(error) if is_admin => format!("bucket {}: {error}", bucket.url),
+            Some(_) => {
+                "the bucket has a problem, and queries of older data may fail; an admin sees the cause here".to_owned()
+            }
+        };
+        nodes_by_message.entry(message).or_default().push(&node.name);
+    }
+    let warning = |(message, nodes): (String, Vec<&str>)| Warning {
+        text: match nodes.join(", ").as_str() {
+            "" => message,
+            nodes => format!("{message} (reported by {nodes})"),
+        },
+        runbook: "VtBucketFailing",
+    };
+    nodes_by_message.into_iter().map(warning).collect()
 }
 
 /// The disk is full within so many days.

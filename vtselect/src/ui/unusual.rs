@@ -17,6 +17,9 @@ pub(super) async fn unusual(State(api): State<Arc<UiApi>>, call: Call) -> Result
     let session = call.begin(&api).await?;
     let reader = call.reader(&session);
     let trace = reader.explained(&ids, Vec::new()).await?.pop();
+    if trace.is_none() {
+        session.partial().check_not_found()?;
+    }
     let trace = trace.ok_or_else(|| ApiError::not_found("this trace is not stored"))?;
     let judged = reader.judge(trace).await?;
     let answer = json!({

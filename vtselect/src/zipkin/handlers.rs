@@ -7,7 +7,6 @@ use super::search;
 use super::span;
 use crate::http::mark_partial;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use common::query::graph::{CallFunction, Connection, Edge, GraphQuery};
@@ -31,7 +30,7 @@ pub(super) async fn services(State(api): State<Arc<ZipkinApi>>, call: Call) -> R
             .collect(),
         _ => BTreeSet::new(),
     };
-    respond(json(&names)?, whole.partial)
+    respond(json(&names)?, whole.partial.is_set())
 }
 
 /// `GET /api/v2/spans?serviceName=`: the names of a service's spans.
@@ -48,7 +47,7 @@ pub(super) async fn span_names(State(api): State<Arc<ZipkinApi>>, call: Call) ->
         Answer::Operations(found) => found.iter().map(|operation| &*operation.name).collect(),
         _ => BTreeSet::new(),
     };
-    respond(json(&names)?, whole.partial)
+    respond(json(&names)?, whole.partial.is_set())
 }
 
 /// `GET /api/v2/traces`: a search.
@@ -78,9 +77,8 @@ pub(super) async fn trace(
 ) -> Result<Response, ApiError> {
     let id = search::trace_id("traceId", &id)?;
     let plan = Plan::traces_by_id(call.tenant, vec![id]);
-    let write = move |found: &[FoundTrace], is_partial| match found.first() {
-        Some(found) => json(&span::trace(&found.trace.spans, is_partial)),
-        None if is_partial => Err(not_reached()),
+    let write = move |found: &[FoundTrace], partial_cause: Option<&str>| match found.first() {
+        Some(found) => json(&span::trace(&found.trace.spans, partial_cause)),
         None => Err(ApiError::not_found(format!("trace {id} not found"))),
     };
     written(&api, &call, plan, write).await
@@ -103,7 +101,7 @@ pub(super) async fn dependencies(State(api): State<Arc<ZipkinApi>>, call: Call) 
         Answer::Groups { groups, .. } => links(groups),
         _ => Vec::new(),
     };
-    respond(json(&links)?, whole.partial)
+    respond(json(&links)?, whole.partial.is_set())
 }
 
 #[derive(Serialize)]
@@ -137,14 +135,11 @@ fn links(groups: &Groups) -> Vec<Link> {
 }
 
 async fn list(api: &ZipkinApi, call: &Call, plan: Plan) -> Result<Response, ApiError> {
-    let write = |found: &[FoundTrace], is_partial| {
-        if found.is_empty() && is_partial {
-            return Err(not_reached());
-        }
+    let write = |found: &[FoundTrace], partial_cause: Option<&str>| {
         let mut traces = Vec::with_capacity(found.len());
         for found in found {
             give_way()?;
-            traces.push(span::trace(&found.trace.spans, is_partial));
+            traces.push(span::trace(&found.trace.spans, partial_cause));
         }
         json(&traces)
     };
@@ -156,23 +151,20 @@ async fn written(
     api: &ZipkinApi,
     call: &Call,
     plan: Plan,
-    write: impl FnOnce(&[FoundTrace], bool) -> Result<Vec<u8>, ApiError> + Send + 'static,
+    write: impl FnOnce(&[FoundTrace], Option<&str>) -> Result<Vec<u8>, ApiError> + Send + 'static,
 ) -> Result<Response, ApiError> {
     let session = call.begin(api).await?;
-    let (answer, is_partial) = (session.whole(plan).await?, session.is_partial());
-    let body = session.work(move |_| match &answer {
-        Answer::Traces { found, .. } => write(found, is_partial),
-        _ => Err(ApiError::unexpected()),
-    });
+    let Answer::Traces { found, .. } = session.whole(plan).await? else {
+        return Err(ApiError::unexpected());
+    };
+    if found.is_empty() {
+        session.partial().check_not_found()?;
+    }
+    let partial_cause = session.partial().cause();
+    let body = session.work(move |_| write(&found, partial_cause.as_deref()));
     let body = body.await?;
     session.answered();
-    respond(body, is_partial)
-}
-
-/// Whether there is something is not known while something cannot be reached.
-fn not_reached() -> ApiError {
-    let message = "nothing found, but some storage nodes cannot be reached";
-    ApiError::new(StatusCode::BAD_GATEWAY, message)
+    respond(body, session.is_partial())
 }
 
 pub(super) fn json(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {

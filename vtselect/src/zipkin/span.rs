@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// What is said in a trace of which spans may be missing.
-const INCOMPLETE: (&str, &str) = ("warning", "some storage nodes cannot be reached: spans may be missing");
+const WARNING_TAG: &str = "warning";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -54,11 +54,10 @@ struct Annotation {
 }
 
 /// The spans of a trace. Clients read none of them where one has an id of zeros, which Zipkin does not have.
-pub(super) fn trace(spans: &[Span], is_partial: bool) -> Vec<ZipkinSpan<'_>> {
+pub(super) fn trace<'s>(spans: &'s [Span], partial_cause: Option<&str>) -> Vec<ZipkinSpan<'s>> {
     let mut spans: Vec<_> = spans.iter().filter(|span| !span.span_id.is_zero()).map(of).collect();
-    if let Some(first) = spans.first_mut().filter(|_| is_partial) {
-        let (key, text) = INCOMPLETE;
-        first.tags.insert(key, text.to_owned());
+    if let Some((first, cause)) = spans.first_mut().zip(partial_cause) {
+        first.tags.insert(WARNING_TAG, format!("{cause}: spans may be missing"));
     }
     spans
 }

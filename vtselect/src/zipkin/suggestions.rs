@@ -43,7 +43,7 @@ pub(super) async fn keys(State(api): State<Arc<ZipkinApi>>, call: Call) -> Resul
             .filter(|(level, key)| *level != AttrLevel::Scope && !key.is_empty());
         keys.extend(of_tags.map(|(_, key)| &**key));
     }
-    respond(json(&keys)?, whole.partial)
+    respond(json(&keys)?, whole.partial.is_set())
 }
 
 /// `GET /api/v2/autocompleteValues?key=`.
@@ -86,5 +86,5 @@ async fn values(api: &ZipkinApi, call: &Call, spans: Filter, columns: Vec<Column
             }
         }
     }
-    respond(json(&texts)?, whole.partial)
+    respond(json(&texts)?, whole.partial.is_set())
 }

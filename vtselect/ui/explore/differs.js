@@ -84,7 +84,7 @@ const HIDDEN = /^(_stream|_stream_id|_time|_msg|start_time_unix_nano|end_time_un
 
 /** @param {HTMLElement} body @param {Question} asked @param {Found} found @param {AbortSignal} signal */
 function draw(body, asked, found, signal) {
-  if (found.selected + found.rest === 0) return fill(body, nothing({ ...asked, select: null, only: '' }, signal));
+  if (found.selected + found.rest === 0) return fill(body, nothing({ ...asked, select: null, only: '' }, signal, found.partial));
   const fields = found.fields.filter((field) => !HIDDEN.test(field.name));
   const made = fields.filter((field) => madeIt(field.name, found.select));
   const differing = fields.filter((field) => !field.spread && !made.includes(field) && (field.top[0]?.difference ?? 0) > 0);

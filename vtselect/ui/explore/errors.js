@@ -46,9 +46,9 @@ async function read(asked, signal) {
   return { ...value, partial, isEmpty };
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {Errors & { isEmpty: boolean }} found @param {AbortSignal} signal */
-function draw(body, asked, { kinds, all_kinds: allKinds, spans, succeeded, isEmpty }, signal) {
-  if (isEmpty) return fill(body, nothing({ ...asked, of: 'spans', select: null, only: '' }, signal));
+/** @param {HTMLElement} body @param {Question} asked @param {Errors & { isEmpty: boolean, partial: boolean }} found @param {AbortSignal} signal */
+function draw(body, asked, { kinds, all_kinds: allKinds, spans, succeeded, isEmpty, partial }, signal) {
+  if (isEmpty) return fill(body, nothing({ ...asked, of: 'spans', select: null, only: '' }, signal, partial));
   if (kinds.length === 0) return fill(body, notice('Nothing failed here'));
   return fill(
     body,

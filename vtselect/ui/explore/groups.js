@@ -36,7 +36,7 @@ export function tab(root, signal) {
     if (asked.pipes)
       void part.show(
         (stop) => piped(asked, stop),
-        (found, body) => drawRows(body, asked, found.rows, signal),
+        (found, body) => drawRows(body, asked, found, signal),
       );
     else
       void part.show(
@@ -66,8 +66,8 @@ async function grouped(asked, signal) {
   return { groups: groups.rows, courses: coursesOf(courses.rows, fields, step, asked.range), partial: groups.partial };
 }
 
-/** @param {HTMLElement} body @param {Question} asked @param {{ groups: Row[], courses: Map<string, Step[]> }} found @param {AbortSignal} signal */
-function drawGroups(body, asked, { groups, courses }, signal) {
+/** @param {HTMLElement} body @param {Question} asked @param {{ groups: Row[], courses: Map<string, Step[]>, partial: boolean }} found @param {AbortSignal} signal */
+function drawGroups(body, asked, { groups, courses, partial }, signal) {
   const fields = fieldsBy();
   const within = () => ({ query: asked.filter, range: asked.range });
   const pickers = fields.map((field, at) =>
@@ -93,7 +93,7 @@ function drawGroups(body, asked, { groups, courses }, signal) {
     make('span', { class: 'push' }),
     copyQuery(async () => ({ query: await groupQuery(asked), asked })),
   );
-  if (groups.length === 0) return fill(body, head, nothing(asked, signal));
+  if (groups.length === 0) return fill(body, head, nothing(asked, signal, partial));
   return fill(
     body,
     head,
@@ -148,9 +148,9 @@ async function piped(asked, signal) {
   return rows(`${asked.filter} | ${asked.pipes}`, { ...times(asked.range), limit: 1000 }, { signal });
 }
 
-/** What a query with pipes gives, as it is. @param {HTMLElement} body @param {Question} asked @param {Row[]} found @param {AbortSignal} signal */
-function drawRows(body, asked, found, signal) {
-  if (found.length === 0) return fill(body, nothing(asked, signal));
+/** What a query with pipes gives, as it is. @param {HTMLElement} body @param {Question} asked @param {{ rows: Row[], partial: boolean }} result @param {AbortSignal} signal */
+function drawRows(body, asked, { rows: found, partial }, signal) {
+  if (found.length === 0) return fill(body, nothing(asked, signal, partial));
   const columns = [...new Set(found.flatMap((row) => Object.keys(row)))];
   const json = found.map((row) => JSON.stringify(row)).join('\n');
   const head = make(

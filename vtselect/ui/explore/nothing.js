@@ -6,7 +6,7 @@ import { fill, make } from '../shared/dom.js';
 import { counted } from '../shared/format.js';
 import { latest } from '../shared/latest.js';
 import { all } from '../shared/logsql.js';
-import { button, notice } from '../shared/notice.js';
+import { button, notice, unreadable } from '../shared/notice.js';
 import { times } from '../shared/time.js';
 import { filter, setFilter } from '../filter/bar.js';
 import { join } from '../filter/parse.js';
@@ -15,8 +15,9 @@ import { KINDS } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
 
-/** @param {Question} asked @param {AbortSignal} signal */
-export function nothing(asked, signal) {
+/** @param {Question} asked @param {AbortSignal} signal @param {boolean} isPartial */
+export function nothing(asked, signal, isPartial) {
+  if (isPartial) return unreadable();
   const why = make('div', { role: 'status' });
   void explain(asked, signal).then(
     (found) => fill(why, found),

@@ -49,7 +49,7 @@ function draw(body, asked, found, signal) {
   if (found.traces === 0) {
     const way = button('Traces', () => change({ tab: 'traces' }));
     const open = () => notice(`${large}: open one to see where its time goes`, make('p', { class: 'row' }, way));
-    return fill(body, found.too_large ? open() : nothing(asked, signal));
+    return fill(body, found.too_large ? open() : nothing(asked, signal, found.partial));
   }
   const others = `${counted(found.usual_traces, 'trace')} of the same operations`;
   const usually = (/** @type {string} */ title) => (found.usual_traces ? numeric(title) : []);

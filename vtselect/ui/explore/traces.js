@@ -95,7 +95,7 @@ class List {
   draw(page, body) {
     if (page.traces.length === 0) {
       fill(this.head);
-      fill(body, nothing(this.asked, this.signal));
+      fill(body, nothing(this.asked, this.signal, page.partial));
       return;
     }
     const rest = make('div', { class: 'more' });

@@ -23,6 +23,7 @@ const LONGEST = 4000;
 const isLong = (path, form) => path.startsWith('logsql/') && form.toString().length > LONGEST;
 
 let partialAllowed = false;
+let lastPartialReason = '';
 
 /** @type {(() => Promise<void>) | null} */
 let signIn = null;
@@ -60,10 +61,13 @@ function noteEstimate(answer, signal) {
   });
 }
 
-/** From now on takes answers that lack what unreachable storage nodes hold. @param {boolean} allowed */
+/** From now on takes answers that lack the data that cannot be read. @param {boolean} allowed */
 export function allowPartial(allowed) {
   partialAllowed = allowed;
 }
+
+/** Why the latest partial response was partial. */
+export const partialReason = () => lastPartialReason || 'some of the stored spans cannot be read';
 
 /** The tenant's headers. The address names it: what was used last does not count. @returns {Record<string, string>} */
 export function tenant() {
@@ -99,6 +103,7 @@ export async function ask(path, params = {}, how = {}) {
     throw new ApiError(0, 'The server cannot be reached');
   }
   noteEstimate(answer, how.signal);
+  if (lacks(answer)) lastPartialReason = answer.headers.get('X-Partial-Reason') ?? '';
   if (answer.ok) return answer;
   if (answer.status === 401 && signIn) {
     await signIn();

@@ -1,6 +1,6 @@
 // What a part of a page shows instead of an answer, or above one: each state says what to do.
 
-import { ApiError, allowPartial, onEstimates } from './api.js';
+import { ApiError, allowPartial, onEstimates, partialReason } from './api.js';
 import { change, get } from './address.js';
 import { make } from './dom.js';
 import { iso, range } from './time.js';
@@ -66,8 +66,13 @@ export function partialNote() {
   return make(
     'p',
     { class: 'note warning', role: 'status' },
-    'Some storage nodes cannot be reached. What is shown may lack spans, and numbers may be too low.',
+    `${sentence(partialReason())} What is shown may lack spans, and numbers may be too low.`,
   );
+}
+
+/** Replaces "nothing found" when the result is partial: the data that could not be read may have matches. */
+export function unreadable() {
+  return notice('Part of the data could not be read', make('p', {}, 'The rest has no match. There may be matches in the missing part.'));
 }
 
 /**

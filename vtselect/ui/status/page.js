@@ -62,6 +62,8 @@ export function open(root, { signal }) {
 /** @param {HTMLElement} body @param {Status} status @param {Overview | null} days @param {number | null | undefined} coming Spans per second, once they are measured */
 function draw(body, status, days, coming) {
   const rejected = status.rejected.reduce((sum, one) => sum + one.spans, 0);
+  // The status has the newer word on the bucket.
+  const ofDays = (days?.warnings ?? []).filter(({ runbook }) => runbook !== 'VtBucketFailing');
   fill(
     body,
     make(
@@ -70,7 +72,7 @@ function draw(body, status, days, coming) {
       make('h1', {}, 'Status'),
       make('span', { class: 'second' }, `vt ${status.version}, read at ${when(fromMs(Date.now()))}`),
     ),
-    warnings([...status.warnings, ...(days?.warnings ?? [])]),
+    warnings([...status.warnings, ...ofDays]),
     make(
       'dl',
       { class: 'figures' },

@@ -6,7 +6,7 @@ import { json } from '../shared/api.js';
 import { fill, make } from '../shared/dom.js';
 import { duration } from '../shared/format.js';
 import { fromFile } from '../shared/file.js';
-import { button, notLoaded, notice } from '../shared/notice.js';
+import { button, notLoaded, notice, unreadable } from '../shared/notice.js';
 import { Part } from '../shared/part.js';
 import { announce } from '../shared/say.js';
 import { set, setting } from '../shared/settings.js';
@@ -73,6 +73,7 @@ function openTrace(root, page) {
     (signal) => source.outline(signal),
     ({ trace, partial }, body) => {
       if (trace) show(body, trace, partial, source, page.signal);
+      else if (partial) fill(body, unreadable());
       else void unknown(body, page.rest, () => openTrace(root, page));
     },
   );

@@ -94,7 +94,7 @@ pub(super) fn leave_out(context: &QueryContext) -> Result<(), QueryError> {
             "some of the stored spans are damaged and cannot be read, and a partial answer is not allowed".into(),
         ));
     }
-    context.mark_partial();
+    context.partial().set_because("some of the stored spans are damaged");
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Answers on their way out.
 
 use common::cluster::{NodeAnswers, NodePart};
-use common::contract::{CostMeter, QueryError, ThinnedMark};
+use common::contract::{CostMeter, PartialMark, QueryError, ThinnedMark};
 use common::query::{Answer, RowPart};
 use common::rpc::proto::AnswerFrame;
 use common::rpc::{answer_frames, status};
@@ -20,12 +20,12 @@ const LARGE: usize = 512;
 
 pub(super) type FrameStream = BoxStream<'static, Result<AnswerFrame, Status>>;
 
-/// The frames of an answer, up to its end or first error, in the schema of the question. The end tells whether `thinned` is set, and
-/// the `cost`. `held` is dropped with the stream.
+/// The frames of an answer, up to its end or first error, in the schema of the question. The end tells whether `thinned` is set, the
+/// `cost`, and why the result is `partial`. `held` is dropped with the stream.
 pub(super) fn frames(
     parts: NodeAnswers,
     schema: Schema,
-    (thinned, cost): (ThinnedMark, CostMeter),
+    (thinned, cost, partial): (ThinnedMark, CostMeter, PartialMark),
     held: impl Send + 'static,
 ) -> FrameStream {
     let encoded = parts.map(move |part| encode(part, schema)).buffered(AHEAD);
@@ -38,6 +38,7 @@ pub(super) fn frames(
         if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
             let cost = cost.read();
             end.thinned = thinned.is_set();
+            end.partial_cause = partial.recorded_causes();
             (end.bucket_requests, end.bucket_price) = (cost.requests, cost.price);
         }
         frame

@@ -241,7 +241,11 @@ impl Storage for StorageService {
         };
         let by = Caller::of(request.extensions());
         let listed = self.at_work.begin(tenant, by, Box::new(text), &context);
-        let told = (context.thinned().clone(), context.cost().clone());
+        let told = (
+            context.thinned().clone(),
+            context.cost().clone(),
+            context.partial().clone(),
+        );
         let parts = self.node.query(query, context).await.map_err(refused)?;
         let frames = answer_stream::frames(parts, schema, told, (guard, turn, listed));
         Ok(Response::new(answer_stream::begun(frames).await))

@@ -13,7 +13,6 @@ mod shared_ids;
 #[cfg(test)]
 mod tests;
 
-use super::envelope::PARTIAL;
 use super::render::WARNINGS;
 pub(crate) use cycles::remove as remove_cycles;
 
@@ -35,11 +34,11 @@ pub(crate) fn standard(spans: &mut [Span], max_skew: Duration) {
 }
 
 /// Puts the warning that spans may be missing at the top of each trace, for answers that have no other place for it.
-pub(crate) fn say_incomplete(traces: &mut [Trace]) {
+pub(crate) fn say_incomplete(traces: &mut [Trace], warning: &str) {
     for trace in traces {
         let top = trace.spans.iter_mut();
         if let Some(span) = top.min_by_key(|span| (span.parent_span_id.is_some(), span.start)) {
-            warn(span, PARTIAL.to_owned());
+            warn(span, warning.to_owned());
         }
     }
 }

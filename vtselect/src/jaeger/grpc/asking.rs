@@ -123,13 +123,12 @@ pub(super) async fn traces(api: &JaegerApi, call: &Call, plan: Plan, raw: bool) 
     let Answer::Traces { found, .. } = whole.answer else {
         return Ok(Vec::new());
     };
-    if found.is_empty() && whole.partial {
-        // Whether there is something is not known.
-        return Err(ApiError::trace_not_reached().into());
+    if found.is_empty() {
+        whole.partial.check_not_found().map_err(ApiError::from)?;
     }
     let mut traces: Vec<Trace> = found.into_iter().map(|found| found.trace).collect();
-    if whole.partial {
-        adjust::say_incomplete(&mut traces);
+    if let Some(warning) = whole.partial.warning() {
+        adjust::say_incomplete(&mut traces, &warning);
     }
     if raw {
         return Ok(traces);
@@ -254,9 +253,10 @@ pub(super) async fn summaries(api: &JaegerApi, call: &Call, plan: Plan) -> Resul
     let whole = call.ask(api, plan).await?;
     match whole.answer {
         Answer::Summaries { found, .. } if !found.is_empty() => Ok(found),
-        // Whether there is something is not known.
-        _ if whole.partial => Err(ApiError::trace_not_reached().into()),
-        _ => Ok(Vec::new()),
+        _ => {
+            whole.partial.check_not_found().map_err(ApiError::from)?;
+            Ok(Vec::new())
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use super::super::envelope::{ApiError, Envelope, close_list, json_response};
 use super::super::service::{shown, stored};
 use super::no_page;
 use super::request::Call;
-use crate::http::json;
+use crate::http::{json, partial_warning};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use common::query::{Answer, CatalogueQuery, Operation, Plan};
@@ -28,7 +28,7 @@ pub(crate) async fn find_services(api: &JaegerApi, call: &Call) -> Result<(BTree
         Answer::Services(names) => names.iter().map(|name| shown(&**name).into_owned()).collect(),
         _ => BTreeSet::new(),
     };
-    Ok((names, whole.partial))
+    Ok((names, whole.partial.is_set()))
 }
 
 /// `GET /api/services/{service}/operations`: names over all kinds, `null` where there are none.
@@ -78,7 +78,7 @@ pub(crate) async fn operations(State(api): State<Arc<JaegerApi>>, call: Call) ->
         .map(|operation| (&*operation.name, operation.kind.name()))
         .collect();
     let mut envelope = Envelope::with_capacity(64 * shown.len() + 64);
-    envelope.partial = partial;
+    envelope.warning = partial.then(partial_warning);
     envelope.out.push(b'[');
     for (name, kind) in &shown {
         envelope.out.extend_from_slice(b"{\"name\":");
@@ -105,7 +105,7 @@ pub(crate) async fn find_operations(
             kind,
         };
         let whole = call.ask(api, Plan::catalogue(call.tenant()?, query)).await?;
-        partial |= whole.partial;
+        partial |= whole.partial.is_set();
         if let Answer::Operations(found) = whole.answer {
             all.extend(found);
         }
@@ -115,7 +115,7 @@ pub(crate) async fn find_operations(
 
 fn texts<'a>(names: impl IntoIterator<Item = &'a str>, call: &Call, partial: bool) -> Response {
     let mut envelope = Envelope::with_capacity(4 << 10);
-    envelope.partial = partial;
+    envelope.warning = partial.then(partial_warning);
     let mut total = 0;
     envelope.out.push(b'[');
     for name in names {
@@ -129,7 +129,7 @@ fn texts<'a>(names: impl IntoIterator<Item = &'a str>, call: &Call, partial: boo
 
 fn no_names(call: &Call, data: &str, partial: bool) -> Response {
     let mut envelope = Envelope::with_capacity(64);
-    envelope.partial = partial;
+    envelope.warning = partial.then(partial_warning);
     envelope.out.extend_from_slice(data.as_bytes());
     json_response(envelope.close(0, &[], call.pretty()))
 }

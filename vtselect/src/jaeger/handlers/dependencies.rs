@@ -71,7 +71,7 @@ pub(crate) async fn find_dependencies(
         Answer::Groups { groups, .. } => between_services(groups),
         _ => Dependencies::new(),
     };
-    Ok((edges, whole.partial))
+    Ok((edges, whole.partial.is_set()))
 }
 
 fn between_services(groups: &Groups) -> Dependencies {

@@ -12,6 +12,7 @@ use super::writing::{Form, written};
 use axum::extract::{Path, State};
 use axum::response::Response;
 use bytes::Bytes;
+use common::contract::PartialMark;
 use common::ids::TraceId;
 use common::query::{Answer, Plan};
 use common::span::Trace;
@@ -52,15 +53,12 @@ pub(crate) async fn trace(
     params::integer(&call.params, "end")?;
     let form = Form::new(&api, params::boolean(&call.params, "raw")?);
     let found = found(&api, &call, Plan::traces_by_id(call.tenant()?, vec![id]), form).await?;
-    match (found.traces.is_empty(), found.partial) {
-        (true, false) => {
-            return Err(match api.runner.why_missing(id).await {
-                Some(why) => ApiError::not_found(format!("trace not found: {why}")),
-                None => ApiError::trace_not_found_by(id),
-            });
-        }
-        (true, true) => return Err(ApiError::trace_not_reached()),
-        (false, _) => {}
+    if found.traces.is_empty() {
+        found.partial.check_not_found()?;
+        return Err(match api.runner.why_missing(id).await {
+            Some(why) => ApiError::not_found(format!("trace not found: {why}")),
+            None => ApiError::trace_not_found_by(id),
+        });
     }
     respond(found, Vec::new(), call.pretty()).await
 }
@@ -68,8 +66,7 @@ pub(crate) async fn trace(
 /// The traces of an answer, in its order.
 pub(crate) struct Found {
     pub traces: Vec<(TraceId, Bytes)>,
-    /// Some could not be reached
-    pub partial: bool,
+    pub partial: PartialMark,
 }
 
 /// The traces of a plan's answer; none of them is empty, which Grafana relies on.
@@ -81,9 +78,9 @@ pub(crate) async fn found(api: &JaegerApi, call: &Call, plan: Plan, form: Form) 
     };
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
-    let partial = session.is_partial();
-    if partial && form.has_spans_only() {
-        adjust::say_incomplete(&mut traces);
+    let partial = session.partial().clone();
+    if let Some(warning) = partial.warning().filter(|_| form.has_spans_only()) {
+        adjust::say_incomplete(&mut traces, &warning);
     }
     let traces = written(traces, tenant, session.context(), &form).await?;
     session.answered();
@@ -95,15 +92,19 @@ fn broken(error: JoinError) -> ApiError {
 }
 
 async fn respond(found: Found, missing: Vec<MissingTrace>, pretty: bool) -> Result<Response, ApiError> {
-    let copies = pretty || found.partial;
+    if found.traces.is_empty() {
+        found.partial.check_empty_result()?;
+    }
+    let warning = found.partial.warning();
+    let copies = pretty || warning.is_some();
     let write = move || {
         let mut envelope = Envelope::with_capacity(1 << 10);
-        envelope.partial = found.partial;
+        envelope.warning.clone_from(&warning);
         envelope.out.push(b'[');
         for (_, trace) in found.traces {
-            match found.partial {
-                true => envelope.attach(with_warning(&trace).into()),
-                false => envelope.attach(trace),
+            match &warning {
+                Some(warning) => envelope.attach(with_warning(&trace, warning).into()),
+                None => envelope.attach(trace),
             }
             envelope.out.push(b',');
         }

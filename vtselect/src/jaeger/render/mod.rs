@@ -11,7 +11,7 @@ mod span;
 mod tests;
 mod value;
 
-use super::envelope::{PARTIAL, close_list};
+use super::envelope::close_list;
 use super::ids::write_trace_id;
 use crate::http::json;
 use common::ids::TraceId;
@@ -34,10 +34,10 @@ pub(crate) struct TraceWriter {
 const NO_WARNINGS: &[u8] = b"null}";
 
 /// The same trace with the warning that spans of it may be missing.
-pub(crate) fn with_warning(written: &[u8]) -> Vec<u8> {
+pub(crate) fn with_warning(written: &[u8], warning: &str) -> Vec<u8> {
     let mut out = written.strip_suffix(NO_WARNINGS).unwrap_or(written).to_vec();
     out.push(b'[');
-    json::string(&mut out, PARTIAL);
+    json::string(&mut out, warning);
     out.extend_from_slice(b"]}");
     out
 }

@@ -34,8 +34,8 @@ async fn answer(api: &JaegerApi, call: &Call) -> Result<Written, ApiError> {
     let session = call.begin(api).await?;
     found.read(&session, search.plan(call.tenant()?, rows(None))).await?;
     let partial = session.is_partial();
-    if found.first.is_empty() && partial {
-        return Err(ApiError::trace_not_reached());
+    if found.first.is_empty() {
+        session.partial().check_not_found()?;
     }
     let mut body = vec![session.work(move |_| found.into_json()).await?.into()];
     if call.pretty() {

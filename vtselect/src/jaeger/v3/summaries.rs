@@ -77,16 +77,15 @@ pub(super) async fn summaries(State(api): State<Arc<JaegerApi>>, call: Call) -> 
         Answer::Summaries { found, .. } => found.as_slice(),
         _ => &[],
     };
-    if found.is_empty() && whole.partial {
-        // Whether there are any is not known, and the UI would say that there are none.
-        return Err(ApiError::trace_not_reached().into());
+    if found.is_empty() {
+        whole.partial.check_not_found().map_err(ApiError::from)?;
     }
     let last = found.get(limit.saturating_sub(1)).filter(|_| found.len() > limit);
     let answer = Summaries {
         summaries: found.iter().take(limit).map(Summary::of).collect(),
         next_page_token: last.map(|last| Position::of_trace(last.rank, last.trace_id).to_string()),
     };
-    success(&answer, whole.partial)
+    success(&answer, whole.partial.is_set())
 }
 
 /// Leaves out the traces of earlier pages. An earlier end would not do: they would be found again by their older spans.

@@ -46,11 +46,11 @@ pub(super) async fn trace(
 /// That there is nothing is an error, as in Jaeger: clients tell it by the status.
 async fn respond(found: Found, pretty: bool) -> Result<Response, Failed> {
     let Found { traces, partial } = found;
-    match (traces.is_empty(), partial) {
-        (true, false) => return Err(ApiError::not_found("No traces found").into()),
-        (true, true) => return Err(ApiError::trace_not_reached().into()),
-        (false, _) => {}
+    if traces.is_empty() {
+        partial.check_not_found().map_err(ApiError::from)?;
+        return Err(ApiError::not_found("No traces found").into());
     }
+    let partial = partial.is_set();
     let (mut body, mut out) = (Vec::new(), b"{\"result\":{\"resourceSpans\":[".to_vec());
     for (_, trace) in traces {
         attach(&mut body, &mut out, trace);

@@ -37,7 +37,7 @@ const CHUNKS: usize = 4;
 const LINES: HeaderValue = HeaderValue::from_static("application/stream+json");
 const TABLE: HeaderValue = HeaderValue::from_static("text/csv; charset=utf-8");
 
-const LATE: &str = "a storage node could not be reached any more in the middle of the answer: it is not complete";
+const LATE: &str = "the result became incomplete after its first rows were sent";
 
 /// A part of the answer.
 enum Chunk {
@@ -65,6 +65,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
     }
     let table = table(&call)?;
     let content_type = if table.is_some() { TABLE } else { LINES };
+    let header_lines = usize::from(table.is_some());
     let (Started { engine, query, guard }, _session) = api.start(&call, None).await?;
     let limits = engine.limits().clone();
     let (send, mut chunks) = mpsc::channel(CHUNKS);
@@ -80,7 +81,12 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
     let response = match first {
         None => Err(ApiError::internal("the query ended without an answer")),
         Some(Chunk::Failed(error)) => Err(error),
-        Some(Chunk::Last(bytes)) => Ok(([(CONTENT_TYPE, content_type)], bytes).into_response()),
+        Some(Chunk::Last(bytes)) => {
+            if count_lines(&bytes) <= header_lines {
+                limits.partial().check_empty_result()?;
+            }
+            Ok(([(CONTENT_TYPE, content_type)], bytes).into_response())
+        }
         Some(Chunk::Some(first)) => {
             let unmarked = (!partial).then_some(limits);
             let body = Body::from_stream(following(first, chunks, guard, unmarked));
@@ -88,6 +94,10 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
         }
     };
     response.map(|response| mark_partial(response, partial))
+}
+
+fn count_lines(bytes: &[u8]) -> usize {
+    bytes.split_inclusive(|byte| *byte == b'\n').count()
 }
 
 /// The table that is wanted instead of lines of JSON, with `format=csv`.
@@ -219,8 +229,10 @@ fn following(
                         let error = match last {
                             Chunk::Failed(error) => error,
                             _ => {
-                                tracing::error!(error = LATE, "query failed");
-                                ApiError::from(QueryError::Unavailable(LATE.into()))
+                                let cause = unmarked.as_ref().and_then(|query| query.partial().cause());
+                                let error = format!("{}: {LATE}", cause.unwrap_or_default());
+                                tracing::error!(error, "query failed");
+                                ApiError::from(QueryError::Unavailable(error))
                             }
                         };
                         let line = format!("{error}\n");

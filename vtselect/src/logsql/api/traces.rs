@@ -146,6 +146,9 @@ impl Wanted {
             Answer::Summaries { found, .. } => found.as_slice(),
             _ => &[],
         };
+        if found.is_empty() {
+            engine.limits().partial().check_empty_result()?;
+        }
         let (page, next) = self.before.page(found, self.limit, most);
         let columns = self.columns(page, engine);
         let listed = page

@@ -265,6 +265,20 @@ async fn a_partial_answer_says_so_in_its_first_line() {
 }
 
 #[tokio::test]
+async fn a_partial_answer_never_says_that_there_are_no_traces() {
+    let empty = Client::of(Arc::new(Partial(Stored(Vec::new()))), SelectConfig::default());
+    for (tool, arguments) in [
+        ("find_traces", json!({})),
+        ("explain_trace", json!({"trace_id": "ffff"})),
+    ] {
+        assert_has(
+            &empty.call(tool, arguments).await.text,
+            &["may be in the data that could not be read"],
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_url_may_decide_on_partial_answers() {
     let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "measure"}});
     let client = Client::new(Vec::new());

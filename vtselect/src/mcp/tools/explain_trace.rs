@@ -73,6 +73,9 @@ pub(super) fn trace_id(inquiry: &Inquiry) -> Result<TraceId, Refusal> {
 }
 
 pub(super) fn not_stored(inquiry: &Inquiry, id: TraceId) -> Refusal {
+    if let Err(error) = inquiry.session.partial().check_not_found() {
+        return error.into();
+    }
     let thinned = inquiry.wait(inquiry.session.why_missing(id));
     let thinned = thinned.map(|why| format!(" And {why}.")).unwrap_or_default();
     let refusal = Refusal::new(format!(

@@ -5,7 +5,7 @@ use super::answer_buffer::Out;
 use super::attempt::{Attempt, Outcome};
 use super::health::{Belief, Health};
 use super::plans::Plans;
-use super::refusal::{Trouble, refusal};
+use super::refusal::{Trouble, partial_cause, refusal};
 use super::sent_rows::Delivered;
 use common::cluster::{ClusterState, ClusterView, Extent, NodeId, ReadPlan, plan_reads, plan_whole_reads};
 use common::contract::QueryError;
@@ -49,8 +49,10 @@ struct Todo {
     delivered: Delivered,
     /// Until when it may wait for a node, and the next pause
     patience: Option<(Instant, Duration)>,
-    /// The last error of a node that was lost or cannot read
+    /// The last error of a node that was lost
     error: Option<(NodeId, QueryError)>,
+    /// Why the last of the broken nodes cannot read, such as a missing object in the bucket
+    read_error: Option<String>,
     /// The error of a node that is overloaded
     overload: Option<QueryError>,
 }
@@ -65,6 +67,7 @@ impl Todo {
             delivered: Delivered::default(),
             patience: None,
             error: None,
+            read_error: None,
             overload: None,
         }
     }
@@ -85,6 +88,7 @@ impl Todo {
             delivered: self.delivered.clone(),
             patience: self.patience,
             error: self.error.clone(),
+            read_error: self.read_error.clone(),
             overload: self.overload.clone(),
         }
     }
@@ -176,16 +180,17 @@ impl ExtentReading {
             Outcome::Lost(error) => {
                 counter!("vt_select_failovers_total", "node" => attempt.id.to_string()).increment(1);
                 tracing::warn!(node = %attempt.id, %error, "a storage node failed a query");
-                if matches!(error, QueryError::Unavailable(_)) {
+                if let QueryError::Storage(cause) = error {
+                    // It answered, so other queries may ask it. This one does not wait for it: it would fail the same way.
+                    todo.broken.insert(attempt.id);
+                    todo.read_error = Some(cause);
+                } else {
                     // What it was asked for may lie elsewhere by now.
                     self.asker.view.refresh(attempt.version);
                     self.asker.health.suspect(attempt.id);
                     todo.lost.insert(attempt.id);
-                } else {
-                    // It answered, so other queries may ask it. This one does not wait for it: it would fail the same way.
-                    todo.broken.insert(attempt.id);
+                    todo.error = Some((attempt.id, error));
                 }
-                todo.error = Some((attempt.id, error));
                 self.start(todo)
             }
             Outcome::Overloaded(error) => {
@@ -232,12 +237,15 @@ impl ExtentReading {
                 return Ok(());
             }
         }
+        let trouble = |id| self.trouble(state, &todo, id);
+        let read_error = todo.read_error.as_deref();
         if !context.is_partial_allowed() {
-            let trouble = |id| self.trouble(state, &todo, id);
-            return Err(refusal(state, &todo.extent, trouble, todo.error.as_ref()));
+            return Err(refusal(state, &todo.extent, trouble, read_error, todo.error.as_ref()));
         }
+        let is_explained = !context.partial().recorded_causes().is_empty();
+        let cause = partial_cause(state, &todo.extent, trouble, read_error, is_explained);
         // Before anything of these nodes is handed on: an API that streams says it in the head of its answer.
-        context.mark_partial();
+        context.partial().set_because(&cause);
         let first = self.unmarked_reads(state, &todo);
         let second = self.reads(state, &first.missing, |id| self.may_answer(&todo, id));
         for (id, extent) in first.nodes.into_iter().chain(second.nodes) {

@@ -17,26 +17,74 @@ pub(super) enum Trouble {
     Broken,
 }
 
-/// The error for a query that may not be answered in part. `last` is the last error of a node.
+/// The addresses of the nodes that hold the missing data, by what is wrong with them.
+fn nodes_by_trouble<'s>(
+    state: &'s ClusterState,
+    missing: &Extent,
+    trouble: impl Fn(NodeId) -> Trouble,
+) -> BTreeMap<Trouble, Vec<&'s str>> {
+    let mut nodes: BTreeMap<Trouble, Vec<&str>> = BTreeMap::new();
+    for id in state.holders(missing) {
+        nodes.entry(trouble(id)).or_default().push(address(state, id));
+    }
+    nodes
+}
+
+fn slots_on_no_node(state: &ClusterState, missing: &Extent) -> usize {
+    plan_reads(state, missing, |_| true).missing.slot_set().len()
+}
+
+/// Why a result is partial. `is_explained` is true if a node has already reported a cause, such as a failing bucket. Such a node
+/// says that it is not in sync, so a missing leader must not be blamed for it.
+pub(super) fn partial_cause(
+    state: &ClusterState,
+    missing: &Extent,
+    trouble: impl Fn(NodeId) -> Trouble,
+    read_error: Option<&str>,
+    is_explained: bool,
+) -> String {
+    let mut nodes = nodes_by_trouble(state, missing, trouble);
+    if is_explained {
+        nodes.remove(&Trouble::Unsure);
+    }
+    let mut causes = Vec::new();
+    if let Some(error) = read_error {
+        nodes.remove(&Trouble::Broken);
+        causes.push(error.to_owned());
+    }
+    causes.extend(nodes.iter().map(|(trouble, addrs)| cause(*trouble, &addrs.join(", "))));
+    if slots_on_no_node(state, missing) > 0 {
+        causes.push("some spans are on no storage node any more".to_owned());
+    }
+    causes.join("; ")
+}
+
+/// The error for a query that may not be answered in part. `read_error` is the error of the nodes that answered but cannot read. It
+/// comes first, because the nodes may not be at fault. `last` is the last error of a node that did not answer.
 pub(super) fn refusal(
     state: &ClusterState,
     missing: &Extent,
     trouble: impl Fn(NodeId) -> Trouble,
+    read_error: Option<&str>,
     last: Option<&(NodeId, QueryError)>,
 ) -> QueryError {
-    let mut nodes: BTreeMap<Trouble, Vec<&str>> = BTreeMap::new();
-    for id in state.holders(missing) {
-        nodes.entry(trouble(id)).or_default().push(address(state, id));
+    let mut nodes = nodes_by_trouble(state, missing, trouble);
+    let mut first = String::new();
+    if let Some(error) = read_error
+        && let Some(reporters) = nodes.remove(&Trouble::Broken)
+    {
+        first = format!("{error} (reported by {}). ", reporters.join(", "));
     }
     let mut causes: Vec<String> = nodes
         .iter()
         .map(|(trouble, addrs)| cause(*trouble, &addrs.join(", ")))
         .collect();
-    let on_no_node = plan_reads(state, missing, |_| true).missing.slot_set().len();
+    let on_no_node = slots_on_no_node(state, missing);
     if on_no_node > 0 {
         causes.push(format!("what was written of {on_no_node} slots is on no node any more"));
     }
     causes.extend(last.map(|(id, error)| format!("last error, of {}: {error}", address(state, *id))));
+    let separator = if causes.is_empty() { "" } else { ": " };
     let mut cures = Vec::new();
     let silent = nodes.get(&Trouble::Silent).map_or(0, Vec::len);
     if silent > 0 {
@@ -53,7 +101,7 @@ pub(super) fn refusal(
     }
     cures.push("With allow_partial_response=1 the answer has what can be read now.");
     QueryError::Unavailable(format!(
-        "{} of {} slots cannot be read completely: {}. {}",
+        "{first}{} of {} slots cannot be read completely{separator}{}. {}",
         missing.slot_set().len(),
         missing.slots,
         causes.join("; "),

@@ -51,7 +51,10 @@ async fn of_member(asker: &Asker, state: &ClusterState, member: &Member, plan: &
     match outcome {
         Outcome::Complete | Outcome::NotInSync => {}
         Outcome::Failed(error) | Outcome::Overloaded(error) => return Err(error),
-        Outcome::Lost(_) if context.is_partial_allowed() => context.mark_partial(),
+        Outcome::Lost(_) if context.is_partial_allowed() => {
+            let cause = format!("no answer from storage node {}", member.addr);
+            context.partial().set_because(&cause);
+        }
         Outcome::Lost(error) => {
             let why = format!("the usage of storage node {} is not known: {error}", member.addr);
             return Err(QueryError::Unavailable(why));

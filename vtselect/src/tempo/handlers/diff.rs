@@ -7,6 +7,7 @@ use super::super::trace::{Warning, compare, outline};
 use super::traces::{Form, found, written};
 use axum::extract::State;
 use axum::response::Response;
+use common::contract::PartialMark;
 use common::span::Trace;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -51,26 +52,31 @@ pub(in super::super) async fn diff(
         serde_json::from_str(&body).map_err(|error| ApiError::bad_request(format!("body: {error}")))?;
     let (base, partial) = side(&api, &call, "base", &question.base).await?;
     let (other, partial_too) = side(&api, &call, "compare", &question.compare).await?;
+    partial.include(&partial_too);
+    let partial_cause = partial.cause();
     let format = question.format;
     let answer = written(&api, &call, Form::Json, move || {
-        let answer = answer(&base, &other, format, partial || partial_too);
+        let answer = answer(&base, &other, format, partial_cause);
         Ok(answer.to_string().into_bytes())
     });
-    Ok(crate::http::mark_partial(answer.await?, partial || partial_too))
+    Ok(crate::http::mark_partial(answer.await?, partial.is_set()))
 }
 
-async fn side(api: &TempoApi, call: &Call, name: &str, side: &Side) -> Result<(Trace, bool), ApiError> {
+async fn side(api: &TempoApi, call: &Call, name: &str, side: &Side) -> Result<(Trace, PartialMark), ApiError> {
     let (trace, partial) = found(api, call, &side.trace_id).await?;
+    if trace.is_none() {
+        partial.check_not_found()?;
+    }
     let trace = trace.ok_or_else(|| ApiError::not_found(format!("{name}: there is no trace {}", side.trace_id)))?;
     Ok((trace, partial))
 }
 
-fn answer(base: &Trace, other: &Trace, format: Format, partial: bool) -> Value {
+fn answer(base: &Trace, other: &Trace, format: Format, partial_cause: Option<String>) -> Value {
     let mut patch = compare(base, other);
-    if partial {
+    if let Some(message) = partial_cause {
         patch.warnings.push(Warning {
             code: "partial_trace",
-            message: "some storage nodes cannot be reached".to_owned(),
+            message,
         });
     }
     match format {

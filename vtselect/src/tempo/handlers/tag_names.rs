@@ -97,13 +97,13 @@ async fn keys(
         let whole = call
             .ask(api, Plan::catalogue(call.tenant, CatalogueQuery::AttributeNames))
             .await?;
-        progress.partial |= whole.partial;
+        progress.partial |= whole.partial.is_set();
         if let Answer::AttributeNames(names) = whole.answer {
             keys.extend(names.into_iter().map(|(level, key)| (scope_of(level).name(), key)));
         }
     }
     let whole = call.ask(api, call.recent_plan(filter, Shape::Columns)?).await?;
-    progress.partial |= whole.partial;
+    progress.partial |= whole.partial.is_set();
     if let Answer::Columns { spans, stats } = whole.answer {
         progress.stats = stats;
         keys.extend(spans.into_keys().filter_map(key_of));

@@ -166,7 +166,7 @@ async fn found(api: &TempoApi, call: &Call, attribute: &Attribute) -> Result<(Ve
         let whole = call
             .ask(api, call.recent_plan(filter, Shape::Aggregate(query))?)
             .await?;
-        progress.partial |= whole.partial;
+        progress.partial |= whole.partial.is_set();
         if let Answer::Groups { groups, stats } = whole.answer {
             progress.stats.add(&stats);
             count(&groups, &mut counts);

@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::contract::QueryContext;
+use common::contract::{PartialMark, QueryContext};
 use common::ids::TraceId;
 use common::otlp::encode::{JsonForm, by_origin, protobuf, resource_spans_json};
 use common::query::{Answer, Plan};
@@ -29,14 +29,8 @@ pub(in super::super) async fn trace(
 ) -> Result<Response, ApiError> {
     let (trace, partial) = found(&api, &call, &id).await?;
     let Some(trace) = trace else {
-        return match partial {
-            // Whether it exists is not known.
-            true => Err(ApiError::new(
-                StatusCode::BAD_GATEWAY,
-                "trace not found: some storage nodes cannot be reached",
-            )),
-            false => Ok(not_found(&api, &id).await),
-        };
+        partial.check_not_found()?;
+        return Ok(not_found(&api, &id).await);
     };
     let form = match call.wants_protobuf {
         true => Form::Protobuf,
@@ -46,7 +40,7 @@ pub(in super::super) async fn trace(
         Form::Protobuf => Ok(spans_protobuf(trace.spans)),
         _ => Ok(format!("{{\"batches\":{}}}", spans_json(&trace.spans)?).into_bytes()),
     });
-    Ok(mark_partial(response.await?, partial))
+    Ok(mark_partial(response.await?, partial.is_set()))
 }
 
 /// Without a body, as Tempo's, unless there is something to say. Grafana shows it.
@@ -68,17 +62,20 @@ pub(in super::super) async fn trace_v2(
 ) -> Result<Response, ApiError> {
     let part = part(&call)?;
     let (trace, partial) = found(&api, &call, &id).await?;
-    let why_partial = match (partial, &part) {
-        (true, _) => Some("some storage nodes cannot be reached"),
-        (false, Some(_)) => Some("only the spans that the query finds are given"),
-        (false, None) => None,
-    };
+    if trace.is_none() {
+        partial.check_empty_result()?;
+    }
+    let filtered = part
+        .as_ref()
+        .map(|_| "only the spans that the query finds are given".to_owned());
+    let why_partial = partial.cause().or(filtered);
     let form = match (call.wants_protobuf, call.is_for_models) {
         (true, _) => Form::Protobuf,
         (false, true) => Form::Short,
         (false, false) => Form::Json,
     };
     let response = written(&api, &call, form, move || {
+        let why_partial = why_partial.as_deref();
         let mut trace = trace.unwrap_or_default();
         if let Some(part) = part {
             part.keep(&mut trace);
@@ -89,7 +86,7 @@ pub(in super::super) async fn trace_v2(
             Form::Short => Ok(response_short(&trace.spans, why_partial)),
         }
     });
-    Ok(mark_partial(response.await?, partial))
+    Ok(mark_partial(response.await?, partial.is_set()))
 }
 
 /// The part of the trace that the call asks for, if not for all of it.
@@ -149,7 +146,7 @@ fn response_json(spans: &[Span], why_partial: Option<&str>) -> Result<Vec<u8>, A
         false => format!("\"resourceSpans\":{}", spans_json(spans)?),
     };
     let status = why_partial.map_or_else(String::new, |why| {
-        format!(",\"status\":\"PARTIAL\",\"message\":\"{why}\"")
+        format!(",\"status\":\"PARTIAL\",\"message\":{}", json!(why))
     });
     Ok(format!("{{\"trace\":{{{spans}}},\"metrics\":{{}}{status}}}").into_bytes())
 }
@@ -164,7 +161,7 @@ fn response_short(spans: &[Span], why_partial: Option<&str>) -> Vec<u8> {
 }
 
 /// The trace if it is there, and whether something could not be reached.
-pub(super) async fn found(api: &TempoApi, call: &Call, id: &str) -> Result<(Option<Trace>, bool), ApiError> {
+pub(super) async fn found(api: &TempoApi, call: &Call, id: &str) -> Result<(Option<Trace>, PartialMark), ApiError> {
     let id: TraceId = id
         .trim()
         .parse()

@@ -132,11 +132,11 @@ impl Answered {
     }
 
     fn status(&self) -> (PartialStatus, String) {
-        let missing = match (self.partial, self.is_cut) {
-            (true, _) => Some("some storage nodes could not be reached: their spans are missing"),
-            (false, true) => Some("there are more series: maxSeries says how many are wanted"),
-            (false, false) => None,
-        };
+        let warning = self.query.partial().warning().filter(|_| self.partial);
+        let cut = self
+            .is_cut
+            .then_some("there are more series: maxSeries says how many are wanted");
+        let missing = warning.as_deref().or(cut);
         // An estimate is complete: `PARTIAL` would tell clients that something is missing.
         let status = missing.map_or(PartialStatus::Complete, |_| PartialStatus::Partial);
         let estimated = self.query.thinned().is_set().then_some(ESTIMATED);

@@ -1,7 +1,6 @@
 //! What becomes of values that Jaeger's newest web interface refuses, and how traces say more than their spans.
 
 use super::*;
-use crate::jaeger::envelope::PARTIAL;
 use common::span::Link;
 use common::value::AttrValue;
 
@@ -79,7 +78,7 @@ async fn a_trace_says_that_spans_may_be_missing() {
         };
         let path = format!("/api/v3/traces/{}{params}", "01".repeat(16));
         let (status, answer) = ask(source, &path).await;
-        let warning = json!([{"stringValue": PARTIAL}]);
+        let warning = json!([{"stringValue": "some of the stored spans cannot be read: the result may be incomplete"}]);
         let warnings = json!([{"key": "@jaeger@warnings", "value": {"arrayValue": {"values": warning}}}]);
         let spans = answer["result"]["resourceSpans"].as_array().unwrap().iter();
         let mut spans = spans.flat_map(|of| of["scopeSpans"][0]["spans"].as_array().unwrap());

@@ -31,6 +31,15 @@ async fn who_is_refused_hears_which_nodes_are_missing_and_what_helps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_error_of_nodes_that_cannot_read_comes_first() {
+    let bench = Bench::simple();
+    bench.cluster.fail(1, Fault::Broken);
+    bench.cluster.fail(2, Fault::Broken);
+    let text = refused(bench.ask(&counts(), false).await);
+    assert!(text.starts_with("disk (reported by node-1, node-2). "), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_was_lost_for_good_is_said_to_be() {
     let bench = Bench::new(Cluster::new(1, 1, |slot, _| if slot < 4 { vec![] } else { vec![1] }));
     let text = refused(bench.ask(&counts(), false).await);

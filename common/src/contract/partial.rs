@@ -1,0 +1,119 @@
+//! Whether a query result is partial, and why.
+
+use super::QueryError;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Causes end up in headers and warnings, so only the first few are kept.
+const MAX_CAUSES: usize = 3;
+
+const UNKNOWN_CAUSE: &str = "some of the stored spans cannot be read";
+
+/// Shared by everything that works on one query. Cheap to clone, and it keeps none of the query's memory.
+#[derive(Clone, Debug, Default)]
+pub struct PartialMark(Arc<PartialState>);
+
+#[derive(Debug, Default)]
+struct PartialState {
+    is_set: AtomicBool,
+    is_requested: AtomicBool,
+    causes: Mutex<Vec<String>>,
+}
+
+impl PartialMark {
+    /// Marks the result as partial. Call it before the next part of the result is sent.
+    pub fn set(&self) {
+        self.0.is_set.store(true, Ordering::Release);
+    }
+
+    /// As [`Self::set`], with a cause that any client may see.
+    pub fn set_because(&self, cause: &str) {
+        self.add_cause(cause);
+        self.set();
+    }
+
+    pub fn is_set(&self) -> bool {
+        self.0.is_set.load(Ordering::Acquire)
+    }
+
+    /// Records why some data could not be read, without marking the result: another replica may still provide that data.
+    pub fn add_cause(&self, cause: &str) {
+        let mut causes = self.0.causes.lock();
+        if !cause.is_empty() && causes.len() < MAX_CAUSES && !causes.iter().any(|known| known == cause) {
+            causes.push(cause.to_owned());
+        }
+    }
+
+    /// The recorded causes in one line; empty if there is none.
+    pub fn recorded_causes(&self) -> String {
+        self.0.causes.lock().join("; ")
+    }
+
+    /// Why the result is partial; `None` if it is complete.
+    pub fn cause(&self) -> Option<String> {
+        if !self.is_set() {
+            return None;
+        }
+        let recorded = Some(self.recorded_causes()).filter(|causes| !causes.is_empty());
+        Some(recorded.unwrap_or_else(|| UNKNOWN_CAUSE.to_owned()))
+    }
+
+    /// The warning for a partial result; `None` if it is complete.
+    pub fn warning(&self) -> Option<String> {
+        self.cause()
+            .map(|cause| format!("{cause}: the result may be incomplete"))
+    }
+
+    /// Marks this result if `other`, which was merged into it, is partial.
+    pub fn include(&self, other: &Self) {
+        if let Some(cause) = other.cause() {
+            self.set_because(&cause);
+        }
+    }
+
+    /// Records that the request itself asked for a partial result, so its client is known to look for the mark.
+    pub fn set_requested(&self) {
+        self.0.is_requested.store(true, Ordering::Relaxed);
+    }
+
+    /// Call this before reporting that something does not exist.
+    ///
+    /// # Errors
+    /// [`QueryError::Unavailable`] if the result is partial: it may exist in the data that could not be read.
+    pub fn check_not_found(&self) -> Result<(), QueryError> {
+        match self.cause() {
+            None => Ok(()),
+            Some(cause) => Err(QueryError::Unavailable(format!(
+                "{cause}. Matching traces may be in the data that could not be read"
+            ))),
+        }
+    }
+
+    /// Call this before returning an empty list, which most clients show as "no traces found" whatever its headers say.
+    ///
+    /// # Errors
+    /// As [`Self::check_not_found`], unless the request asked for a partial result.
+    pub fn check_empty_result(&self) -> Result<(), QueryError> {
+        if self.0.is_requested.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.check_not_found()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_reported_once_and_only_for_a_partial_result() {
+        let mark = PartialMark::default();
+        mark.add_cause("the bucket is down");
+        assert!(mark.cause().is_none() && mark.check_not_found().is_ok());
+        for cause in ["the bucket is down", "", "b", "c", "d"] {
+            mark.set_because(cause);
+        }
+        assert_eq!(mark.cause().unwrap(), "the bucket is down; b; c");
+    }
+}
