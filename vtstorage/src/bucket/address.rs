@@ -17,7 +17,7 @@ pub(super) enum Cloud {
     Azure,
 }
 
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Address {
     Folder(PathBuf),
     Cloud { cloud: Cloud, bucket: String, prefix: Path },
@@ -62,7 +62,7 @@ impl Address {
                 ))),
             },
             Self::Cloud { cloud, bucket, prefix } => {
-                let store = open_cloud(*cloud, bucket, config)?;
+                let store = open_cloud(*cloud, bucket, prefix, config)?;
                 Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
             }
         }
@@ -73,7 +73,7 @@ impl Address {
 use super::clouds::open as open_cloud;
 
 #[cfg(not(feature = "clouds"))]
-fn open_cloud(_: Cloud, _: &str, _: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
+fn open_cloud(_: Cloud, _: &str, _: &Path, _: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
     Err(BucketError::Config(
         "--bucket.url: this program was built without the feature `clouds`, as for a demo, and knows only file://"
             .into(),

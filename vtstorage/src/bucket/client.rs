@@ -1,9 +1,13 @@
 //! Requests to the bucket: each has a deadline, and is counted. They run on threads of their own that can wait, since TLS and
 //! checksums of a scan would hold up the node's other connections.
 
+mod retry;
+
+pub(super) use retry::Retries;
+
 use super::address::Address;
 use super::config::BucketConfig;
-use super::error::BucketError;
+use super::error::{BucketError, RequestFailure};
 use super::format::Piece;
 use crate::engine::error::StorageError;
 use crate::engine::store::background;
@@ -12,6 +16,8 @@ use futures::TryStreamExt as _;
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use retry::Health;
+use std::error::Error;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,14 +36,20 @@ const WRITE: &str = "write";
 const LIST: &str = "list";
 const DELETE: &str = "delete";
 
+/// Clones share their connections and counters.
+#[derive(Clone)]
 pub(super) struct Client {
     url: String,
     address: Address,
+    /// Gives up a failing request within a second. [`Self::retried`] adds the longer retries
     store: Arc<dyn ObjectStore>,
-    threads: Threads,
+    threads: Arc<Threads>,
     timeout: Duration,
-    reads: Priced,
-    writes: Priced,
+    retries: Retries,
+    retry_period: Duration,
+    health: Arc<Health>,
+    reads: Arc<Priced>,
+    writes: Arc<Priced>,
 }
 
 /// Requests of one price.
@@ -96,10 +108,13 @@ impl Client {
             url: url.to_owned(),
             store: address.open(config)?,
             address,
-            threads: Threads::start().map_err(background::no_thread)?,
+            threads: Threads::start().map_err(background::no_thread)?.into(),
             timeout: config.bucket_timeout.as_duration(),
-            reads: Priced::new(config.bucket_price_per_million_reads),
-            writes: Priced::new(config.bucket_price_per_million_writes),
+            retries: Retries::Transfer,
+            retry_period: config.bucket_retry_period.as_duration(),
+            health: Arc::default(),
+            reads: Priced::new(config.bucket_price_per_million_reads).into(),
+            writes: Priced::new(config.bucket_price_per_million_writes).into(),
         })
     }
 
@@ -124,7 +139,8 @@ impl Client {
     /// All of an object of about so many bytes.
     pub(super) async fn get(&self, name: &str, bytes: u64) -> Result<Bytes, BucketError> {
         let get = |store: Arc<dyn ObjectStore>, path: Path| async move { store.get(&path).await?.bytes().await };
-        self.request(READ, name, bytes, get).await.inspect(count_read)
+        let read = self.retried(|| self.request(READ, name, bytes, get)).await;
+        read.inspect(count_read)
     }
 
     /// A piece of an object, with the right checksum.
@@ -140,9 +156,12 @@ impl Client {
         check: impl FnOnce(Bytes) -> Result<T, BucketError>,
     ) -> Result<T, BucketError> {
         let bytes = range.end.saturating_sub(range.start);
-        let get = move |store: Arc<dyn ObjectStore>, path: Path| async move { store.get_range(&path, range).await };
-        let read = self.request(READ, name, bytes, get).await.inspect(count_read);
-        let checked = read.and_then(check);
+        let get = |store: Arc<dyn ObjectStore>, path: Path| {
+            let range = range.clone();
+            async move { store.get_range(&path, range).await }
+        };
+        let read = self.retried(|| self.request(READ, name, bytes, get)).await;
+        let checked = read.inspect(count_read).and_then(check);
         if checked.as_ref().is_err_and(BucketError::is_loss) {
             count_error(READ);
         }
@@ -151,8 +170,11 @@ impl Client {
 
     pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         let length = bytes.len() as u64;
-        let put = move |store: Arc<dyn ObjectStore>, path: Path| async move { store.put(&path, bytes.into()).await };
-        self.request(WRITE, name, length, put).await?;
+        let put = |store: Arc<dyn ObjectStore>, path: Path| {
+            let payload = bytes.clone().into();
+            async move { store.put(&path, payload).await }
+        };
+        self.retried(|| self.request(WRITE, name, length, put)).await?;
         counter!("vt_bucket_bytes_total", "kind" => WRITE).increment(length);
         Ok(())
     }
@@ -163,21 +185,24 @@ impl Client {
             let names = store.list(Some(&path)).map_ok(|object| object.location.to_string());
             names.try_collect::<Vec<String>>().await
         };
-        self.request(LIST, folder, 0, list).await
+        self.retried(|| self.request(LIST, folder, 0, list)).await
     }
 
     /// The last parts of the names of the folders in a folder.
     pub(super) async fn folders(&self, folder: &str) -> Result<Vec<String>, BucketError> {
         let list =
             |store: Arc<dyn ObjectStore>, path: Path| async move { store.list_with_delimiter(Some(&path)).await };
-        let folders = self.request(LIST, folder, 0, list).await?.common_prefixes;
+        let folders = self
+            .retried(|| self.request(LIST, folder, 0, list))
+            .await?
+            .common_prefixes;
         Ok(folders.iter().filter_map(Path::filename).map(String::from).collect())
     }
 
     /// Deletes an object, if it is there.
     pub(super) async fn delete(&self, name: String) -> Result<(), BucketError> {
         let delete = |store: Arc<dyn ObjectStore>, path: Path| async move { store.delete(&path).await };
-        match self.request(DELETE, &name, 0, delete).await {
+        match self.retried(|| self.request(DELETE, &name, 0, delete)).await {
             Err(BucketError::Missing(_)) => Ok(()),
             outcome => outcome,
         }
@@ -191,6 +216,7 @@ impl Client {
         }
     }
 
+    /// One attempt, whatever the retry policy is.
     async fn request<T, F>(
         &self,
         verb: &'static str,
@@ -202,12 +228,12 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
-        let failed = |why: String| {
+        let failed = |cause: RequestFailure, why: String| {
             count_error(verb);
             let name = name.to_owned();
-            BucketError::Request { verb, name, why }
+            BucketError::Request { verb, name, cause, why }
         };
-        let path = Path::parse(name).map_err(|error| failed(error.to_string()))?;
+        let path = Path::parse(name).map_err(|error| failed(RequestFailure::Other, error.to_string()))?;
         let times = u32::try_from(1 + bytes / BYTES_PER_TIMEOUT).unwrap_or(u32::MAX);
         let (limit, request) = (self.timeout.saturating_mul(times), make(self.store.clone(), path));
         self.count(verb);
@@ -215,17 +241,27 @@ impl Client {
         let running = self
             .threads()
             .spawn(async move { tokio::time::timeout(limit, request).await });
-        let outcome = running.await.map_err(|error| failed(error.to_string()))?;
+        let outcome = running
+            .await
+            .map_err(|error| failed(RequestFailure::Other, error.to_string()))?;
         histogram!("vt_bucket_request_duration_seconds", "kind" => verb).record(begun.elapsed());
-        match outcome {
+        let outcome = match outcome {
             Ok(Ok(answer)) => Ok(answer),
             // Of a write or a listing it means that there is no such bucket.
             Ok(Err(object_store::Error::NotFound { .. })) if verb == READ || verb == DELETE => {
                 Err(BucketError::Missing(name.to_owned()))
             }
-            Ok(Err(error)) => Err(failed(error.to_string())),
-            Err(_) => Err(failed(format!("no answer within {limit:?} (--bucket.timeout)"))),
-        }
+            Ok(Err(error)) => {
+                let message = with_sources(&error);
+                Err(failed(RequestFailure::from_message(&message), message))
+            }
+            Err(_) => {
+                let why = format!("no answer within {limit:?} (--bucket.timeout)");
+                Err(failed(RequestFailure::Timeout, why))
+            }
+        };
+        self.health.record(&outcome);
+        outcome
     }
 
     fn count(&self, verb: &'static str) {
@@ -240,6 +276,18 @@ impl Client {
     }
 }
 
+/// The HTTP client says only "error sending request". A refused connection or an unknown certificate authority is in its sources.
+pub(super) fn with_sources(error: &dyn Error) -> String {
+    let mut message = error.to_string();
+    for source in std::iter::successors(error.source(), |&source| source.source()) {
+        let text = source.to_string();
+        if !message.contains(&text) {
+            message = format!("{message}: {text}");
+        }
+    }
+    message
+}
+
 fn count_read(bytes: &Bytes) {
     counter!("vt_bucket_bytes_total", "kind" => READ).increment(bytes.len() as u64);
 }
@@ -249,7 +297,10 @@ fn count_error(verb: &'static str) {
 }
 
 fn describe_metrics() {
-    describe_counter!("vt_bucket_requests_total", "Requests to the bucket, without retries");
+    describe_counter!(
+        "vt_bucket_requests_total",
+        "Requests to the bucket, without the immediate retries of the HTTP client"
+    );
     describe_counter!(
         "vt_bucket_errors_total",
         "Requests to the bucket that failed, were late, or gave damaged bytes"

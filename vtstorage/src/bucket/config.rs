@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 const CACHE_SIZE: ByteSize = ByteSize::mib(512);
 const TIMEOUT: Period = Period::from_secs(20);
+const RETRY_PERIOD: Period = Period::from_secs(300);
 const MAX_REQUESTS: u64 = 20_000;
 const PRICE_OF_READS: f64 = 0.4;
 const PRICE_OF_WRITES: f64 = 5.0;
@@ -36,9 +37,15 @@ pub struct BucketConfig {
     #[arg(long = "bucket.cacheSize", default_value_t = CACHE_SIZE)]
     pub bucket_cache_size: ByteSize,
 
-    /// Time limit of a request to the bucket, with its retries. A request gets as much again for each 8 MiB that it carries
+    /// Time limit of a request to the bucket. A request gets as much again for each 8 MiB that it carries. Queries retry a failing
+    /// request within this time
     #[arg(long = "bucket.timeout", default_value_t = TIMEOUT)]
     pub bucket_timeout: Period,
+
+    /// For how long moves, rewrites and deletions retry a request after a timeout, a connection error or a status such as 503. Then
+    /// the whole operation starts again. 0: only three immediate retries
+    #[arg(long = "bucket.retryPeriod", default_value_t = RETRY_PERIOD)]
+    pub bucket_retry_period: Period,
 
     /// Maximum number of requests to the bucket that one node makes for one query. A query that needs more fails. A block of
     /// about 100,000 spans takes one to three. 0: no limit
@@ -63,6 +70,7 @@ impl Default for BucketConfig {
             bucket_secrets_dir: None,
             bucket_cache_size: CACHE_SIZE,
             bucket_timeout: TIMEOUT,
+            bucket_retry_period: RETRY_PERIOD,
             bucket_max_requests_per_query: MAX_REQUESTS,
             bucket_price_per_million_reads: PRICE_OF_READS,
             bucket_price_per_million_writes: PRICE_OF_WRITES,

@@ -1,8 +1,9 @@
 //! How the copies of all spans stand, as `/cluster/in_sync`, `/cluster/status` and `/cluster/transfers` tell it: the same
 //! fields and sentences in each.
 
-use common::cluster::{ClusterState, Copies, Member, MemberState, NodeId};
+use common::cluster::{BucketReport, ClusterState, Copies, Member, MemberState, NodeId};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// What is still to be done, in numbers and in words. All numbers are `null` while nobody can say: `copies` is `None`.
 pub(super) fn copies_json(state: &ClusterState, copies: Option<&Copies>) -> Map<String, Value> {
@@ -157,6 +158,30 @@ fn of_old_days(state: &ClusterState) -> impl Iterator<Item = String> {
     differs.into_iter().chain(failed)
 }
 
+/// One warning for each distinct message in the nodes' bucket reports, with the nodes that report it.
+pub(super) fn bucket_warnings(state: &ClusterState, reports: &[(String, BucketReport)]) -> Vec<String> {
+    // Every node repeats the cluster's failed move, which `of_old_days` reports once.
+    let failed_move = state.bucket.failures.as_ref().map(|(_, why)| why);
+    let is_new = |error: &&String| failed_move.is_none_or(|why| !error.ends_with(why));
+    let mut nodes_by_message: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (node, report) in reports {
+        let errors = report.trouble.iter().filter(is_new);
+        let messages = errors.map(|error| {
+            format!(
+                "bucket {}: {error}; see VtBucketFailing in docs/runbooks.md",
+                report.url
+            )
+        });
+        for message in messages {
+            nodes_by_message.entry(message).or_default().push(node);
+        }
+    }
+    let warnings = nodes_by_message.into_iter();
+    warnings
+        .map(|(message, nodes)| format!("{message} (reported by {})", nodes.join(", ")))
+        .collect()
+}
+
 /// How many days are thinned or in the bucket; `None` where there are neither such days nor keep rules.
 pub(super) fn old_days(state: &ClusterState) -> Option<String> {
     let days = state.keeping.days.range(state.oldest_day..);
@@ -250,6 +275,26 @@ mod tests {
                 .concat()
                 .contains("disk of n3:1 has no room for its share")
         );
+    }
+
+    #[test]
+    fn a_bucket_error_is_one_warning_with_the_nodes_that_have_it() {
+        let report = |node: &str, error: Option<&str>| {
+            let report = BucketReport {
+                url: "s3://traces".to_owned(),
+                trouble: error.map(str::to_owned),
+                ..BucketReport::default()
+            };
+            (node.to_owned(), report)
+        };
+        let reports = [
+            report("n1", None),
+            report("n2", Some("denied")),
+            report("n3", Some("denied")),
+        ];
+        let warnings = bucket_warnings(&state_of(1..=3), &reports);
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("bucket s3://traces: denied") && warnings[0].ends_with("n2, n3)"));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use super::answers::{Status, error, from_state};
 use super::bin;
-use super::copies::{addr, copies_json, ids, old_days, warnings};
+use super::copies::{addr, bucket_warnings, copies_json, ids, old_days, warnings};
 use super::in_sync::lacks_voters;
 use super::moves::moves_router;
 use super::settings::{all_waiting, differing, settings_json, settings_router};
@@ -16,12 +16,17 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::cluster::{ClusterState, Copies, Extent, Member, MemberState, NodeId, PlacementEntry, Slot};
+use common::cluster::{BucketReport, ClusterState, Copies, Extent, Member, MemberState, NodeId, PlacementEntry, Slot};
 use common::http::count_requests;
 use common::time::UnixNanos;
+use futures::future::join_all;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+use tokio::time::timeout;
+
+/// The status does not wait longer for another node's bucket report.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The paths below `/cluster`, and `/internal/digest`.
 pub(super) fn status_router(status: Status) -> Router {
@@ -90,9 +95,33 @@ fn addrs(state: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().map(|node| addr(state, *node)).collect()
 }
 
+/// The bucket reports of this node and the live ones, by address. Each node has its own credentials and reads its own slots, so a
+/// failure may show on one node only.
+async fn bucket_reports(status: &Status, live: &BTreeSet<NodeId>) -> Vec<(String, BucketReport)> {
+    let own_report = status.engine.bucket_report();
+    let Some(state) = status.cluster.state() else {
+        return Vec::new();
+    };
+    if own_report.is_none() && state.bucket.home.is_none() {
+        return Vec::new();
+    }
+    let own_id = status.cluster.id();
+    let state = &*state;
+    let ask = |id: NodeId| async move {
+        let keeper = (status.route)(id)?.keeper()?;
+        let report = timeout(REPORT_TIMEOUT, keeper.report()).await.ok()?.ok()?;
+        Some((addr(state, id), report.bucket?))
+    };
+    let others: Vec<_> = live.iter().copied().filter(|id| *id != own_id).map(ask).collect();
+    let others = join_all(others).await;
+    let own = own_report.map(|report| (addr(state, own_id), report));
+    own.into_iter().chain(others.into_iter().flatten()).collect()
+}
+
 async fn overview(State(status): State<Status>) -> Response {
     let (node, consensus) = (&status.cluster, status.cluster.consensus());
     let Present { has_majority, live } = Present::of(node).await;
+    let bucket_reports = bucket_reports(&status, &live).await;
     let (copies, leader) = (node.copies(), consensus.leader.filter(|_| has_majority));
     from_state(&status, |state| {
         let mut answer = copies_json(state, copies.as_ref());
@@ -101,6 +130,8 @@ async fn overview(State(status): State<Status>) -> Response {
         if let (Some(why), Some(Value::Array(reasons))) = (lacking, answer.get_mut("reasons")) {
             reasons.push(json!(why));
         }
+        let mut warnings = warnings(state);
+        warnings.extend(bucket_warnings(state, &bucket_reports));
         let more = json!({
             "cluster": state.cluster.to_string(),
             "version": state.version,
@@ -122,7 +153,7 @@ async fn overview(State(status): State<Status>) -> Response {
             "old_days": old_days(state),
             "left": node.left(),
             "note": note(&status),
-            "warnings": warnings(state),
+            "warnings": warnings,
             "node": {
                 "id": node.id().to_string(),
                 "addr": node.introduction().member.addr,

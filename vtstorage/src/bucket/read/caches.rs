@@ -21,8 +21,18 @@ const ENTRY: u64 = 128;
 
 /// A manifest that was read.
 pub(super) struct OpenRun {
+    /// The name of the manifest
+    pub(super) name: String,
     pub(super) slots: SlotSet,
     pub(super) objects: Vec<Arc<OpenObject>>,
+}
+
+impl OpenRun {
+    /// The entry of the run's object with this name.
+    pub(super) fn entry(&self, name: &str) -> Option<&ObjectEntry> {
+        let mut entries = self.objects.iter().map(|object| &object.entry);
+        entries.find(|entry| entry.name == name)
+    }
 }
 
 pub(super) struct OpenObject {
@@ -167,7 +177,11 @@ impl Caches {
             })
         };
         let objects = manifest.objects.into_iter().enumerate().map(open).collect();
-        let run = Arc::new(OpenRun { slots, objects });
+        let run = Arc::new(OpenRun {
+            name: name.clone(),
+            slots,
+            objects,
+        });
         self.seen.lock().insert(name.clone());
         self.runs.insert(name, run.clone(), bytes);
         run

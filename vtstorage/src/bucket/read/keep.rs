@@ -14,6 +14,7 @@ use futures::stream::{self, StreamExt as _};
 use metrics::{describe_gauge, gauge};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 impl Bucket {
     /// Takes all that this node has of other runs out of its memory and off its disk: its step of an erasure. It needs no bucket.
@@ -50,7 +51,9 @@ impl Bucket {
         let (copies, runs) = (self.copies.clone(), own.to_vec());
         let make_room = move || copies.remove_all_but(&runs).and_then(|()| copies.make_room_for(&runs));
         self.client.blocking(make_room).await??;
-        let fetches: Vec<_> = own.iter().map(|run| self.clone().copy(run.clone())).collect();
+        // The next call fetches what is left, so long retries would only hold up the caller's other work.
+        let bucket = self.retrying_for(Duration::MAX);
+        let fetches: Vec<_> = own.iter().map(|run| bucket.clone().copy(run.clone())).collect();
         let outcomes: Vec<_> = stream::iter(fetches).buffer_unordered(AT_ONCE).boxed().collect().await;
         gauge!("vt_bucket_index_bytes").set(outcomes.iter().flatten().sum::<u64>() as f64);
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
@@ -70,6 +73,7 @@ impl Bucket {
     pub async fn tenants(&self, run: &Run) -> Result<BTreeMap<TenantId, DayStock>, BucketError> {
         let bill = Bill::new(self.reader.tariff, TenantId::default(), CostMeter::default());
         let open = self
+            .retrying_for(Duration::MAX)
             .open_runs(std::slice::from_ref(run), &self.reader.caches(), &bill.into())
             .await?;
         let mut all = BTreeMap::<TenantId, DayStock>::new();

@@ -8,17 +8,19 @@
 //! | `columns`, `ahead` | Which columns of which blocks it asks for, and when |
 //! | `requests`, `bill` | Its requests, their limit and their price |
 //! | `caches`, `keep` | What a node keeps in memory and on its disk |
+//! | `failures` | The runs that queries could not read |
 
 mod ahead;
 mod bill;
 mod caches;
 mod columns;
+mod failures;
 mod keep;
 mod objects;
 mod requests;
 mod visit;
 
-use super::client::AT_ONCE;
+use super::client::{AT_ONCE, Retries};
 use super::config::BucketConfig;
 use super::error::BucketError;
 use super::format::Run;
@@ -32,12 +34,13 @@ use common::cluster::{Extent, NodeAnswers, NodePart, SlotSet};
 use common::contract::{AnswerStream, QueryContext, QueryError};
 use common::query::{Answer, Plan, Shape};
 use common::schedule::WorkPool;
+use failures::FailedReads;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use objects::Objects;
 use parking_lot::Mutex;
 use requests::Requests;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use visit::Visit;
 
@@ -78,6 +81,9 @@ pub(super) struct Reader {
     /// Its threads go at that pace
     pool: Arc<WorkPool>,
     tariff: Tariff,
+    failed_reads: Arc<FailedReads>,
+    /// Its queries are part of a transfer, and retry like one
+    is_for_transfer: bool,
 }
 
 impl Reader {
@@ -93,6 +99,8 @@ impl Reader {
             pool: Arc::new(WorkPool::restrained("vt-bucket", pace.clone()).map_err(background::no_thread)?),
             pace,
             tariff: Tariff::new(config),
+            failed_reads: Arc::default(),
+            is_for_transfer: false,
         })
     }
 
@@ -145,9 +153,22 @@ impl Bucket {
             pace: self.reader.pace.clone(),
             pool: self.reader.pool.clone(),
             tariff: self.reader.tariff.without_limit(),
+            failed_reads: Arc::default(),
+            is_for_transfer: true,
         };
         Self {
             reader: reader.into(),
+            ..self.clone()
+        }
+    }
+
+    /// The same bucket for reads that retry for at most `limit`, unless they are part of a transfer.
+    fn retrying_for(&self, limit: Duration) -> Self {
+        if self.reader.is_for_transfer {
+            return self.clone();
+        }
+        Self {
+            client: Arc::new(self.client.with_retries(Retries::Query(limit))),
             ..self.clone()
         }
     }
@@ -159,7 +180,9 @@ impl Bucket {
         slots: Option<SlotSet>,
     ) -> Result<(OlderDays, Option<Answer>), QueryError> {
         let (plan, is_cold) = (&question.plan, question.is_cold());
-        let visit = self.visit(&question, slots).await?;
+        // The query keeps enough time to ask another replica, and to report the cause instead of its own time limit.
+        let bucket = self.retrying_for(question.context.remaining() / 3);
+        let visit = bucket.visit(&question, slots).await?;
         let mut older = OlderDays {
             first_local_day: question.first_local_day,
             blocks: Vec::new(),
@@ -206,19 +229,27 @@ impl Bucket {
         let bill = Arc::new(Bill::new(self.reader.tariff, plan.tenant, context.cost().clone()));
         let opened = tokio::time::timeout(context.remaining(), self.open_runs(&question.runs, &caches, &bill)).await;
         let opened = opened.map_err(|_| QueryError::DeadlineExceeded(context.timeout()))?;
-        let mut runs = opened.map_err(|error| bill.failed(error))?;
+        let mut runs = opened.map_err(|error| {
+            if let Some(manifest) = error.object() {
+                self.reader.failed_reads.record(manifest, &error);
+            }
+            bill.failed(error)
+        })?;
         // The catalogue is not cut by slots.
         if let Some(slots) = slots.filter(|_| !matches!(plan.shape, Shape::Catalogue(_))) {
             runs.retain(|run| !run.slots.intersection(&slots).is_empty());
         }
+        let objects = Objects::new(&runs, plan);
         let requests = Requests {
+            runs,
+            failed_reads: self.reader.failed_reads.clone(),
             client: self.client.clone(),
             caches,
             bill,
             context: context.clone(),
             sizes: self.sizes,
         };
-        Ok(Visit::new(&self.reader, requests, Objects::new(&runs, plan), cold))
+        Ok(Visit::new(&self.reader, requests, objects, cold))
     }
 
     async fn open_runs(

@@ -2,7 +2,8 @@
 //! the network.
 
 use super::bill::Bill;
-use super::caches::{Caches, OpenObject};
+use super::caches::{Caches, OpenObject, OpenRun};
+use super::failures::FailedReads;
 use crate::bucket::client::{AT_ONCE, Client};
 use crate::bucket::config::Sizes;
 use crate::bucket::error::BucketError;
@@ -23,6 +24,8 @@ const LOOK: Duration = Duration::from_millis(50);
 pub(super) type Download<T> = Shared<BoxFuture<'static, Result<T, BucketError>>>;
 
 pub(super) struct Requests {
+    pub(super) runs: Vec<Arc<OpenRun>>,
+    pub(super) failed_reads: Arc<FailedReads>,
     pub(super) client: Arc<Client>,
     pub(super) caches: Arc<Caches>,
     pub(super) bill: Arc<Bill>,
@@ -66,6 +69,11 @@ impl Requests {
 
     /// Never damage of the store's, which an answer may leave out.
     fn failed(&self, error: BucketError) -> StorageError {
+        if let Some(name) = error.object()
+            && let Some(run) = self.runs.iter().find(|run| run.entry(name).is_some())
+        {
+            self.failed_reads.record(&run.name, &error);
+        }
         self.bill.failed(error).into()
     }
 

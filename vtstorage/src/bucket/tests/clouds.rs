@@ -169,12 +169,15 @@ async fn a_scan_reads_the_columns_that_it_uses_and_the_next_one_nothing() {
 async fn a_bucket_that_fails_gives_errors_and_then_answers_again() {
     let cloud = Cloud::s3().await;
     let (runs, world) = (cloud.days(2).await, &cloud.world);
-    let (patient, hasty) = (cloud.open(&[]), cloud.open(&["--bucket.timeout=50ms"]));
+    let (patient, hasty) = (
+        cloud.open(&[]),
+        cloud.open(&["--bucket.timeout=50ms", "--bucket.retryPeriod=0"]),
+    );
     for (bucket, fault, text) in [
-        (&patient, Fault::Forbidden, "cannot read"),
+        (&patient, Fault::Forbidden, "in the bucket: status 403"),
         (&patient, Fault::Short, "in the bucket"),
         (&hasty, Fault::Busy(usize::MAX), "cannot read"),
-        (&hasty, Fault::Silent, "cannot read"),
+        (&hasty, Fault::Silent, "in the bucket: the request timed out"),
     ] {
         cloud.server.lock().fault = fault;
         for plan in [by_id(3), all_spans(), search("5")] {
@@ -198,6 +201,64 @@ async fn a_bucket_that_fails_gives_errors_and_then_answers_again() {
     world.files("bucket").iter().try_for_each(std::fs::remove_file).unwrap();
     let lost = world.count(&cloud.open(&[]), &runs, all_spans()).await.unwrap_err();
     assert!(lost.to_string().contains("has no object"), "{lost}");
+}
+
+/// The HTTP client gives up after this many responses with status 503.
+const QUICK_ATTEMPTS: usize = 4;
+
+#[tokio::test]
+async fn transfers_and_queries_outlast_a_busy_bucket_and_health_checks_do_not() {
+    let cloud = Cloud::s3().await;
+    let (runs, bucket) = (cloud.days(1).await, cloud.open(&[]));
+    let make_busy = || cloud.server.lock().fault = Fault::Busy(QUICK_ATTEMPTS);
+    make_busy();
+    cloud.world.write(&bucket, TODAY, 2).await;
+    make_busy();
+    assert_eq!(cloud.world.count(&bucket, &runs, by_id(3)).await.unwrap(), 4);
+    make_busy();
+    let error = bucket.note("note").await.unwrap_err();
+    assert!(error.public_message().contains("status 503"), "{error}");
+}
+
+#[tokio::test]
+async fn a_transfer_that_retries_is_reported_and_ends_with_its_caller() {
+    let cloud = Cloud::s3().await;
+    cloud.days(1).await;
+    let bucket = cloud.open(&["--bucket.retryPeriod=1h"]);
+    cloud.server.lock().fault = Fault::Busy(usize::MAX);
+    let until = async |is_reported: bool| {
+        let changed = async {
+            while bucket.failure().is_some_and(|failure| failure.contains("status 503")) != is_reported {
+                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(120), changed)
+            .await
+            .unwrap();
+    };
+    tokio::select! {
+        run = cloud.world.write(&bucket, TODAY, 2) => panic!("{run:?}"),
+        () = until(true) => {}
+    }
+    until(false).await;
+}
+
+#[tokio::test]
+async fn a_connection_error_names_its_cause() {
+    let mut cloud = Cloud::s3().await;
+    cloud.flags[1] = cloud.flags[1].replace("http://", "https://");
+    let error = cloud.open(&[]).note("note").await.unwrap_err();
+    assert!(
+        error.is_transient() && error.to_string().contains("corrupt message"),
+        "{error}"
+    );
+
+    // The port stays bound, so nobody else can listen on it.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    cloud.flags[1] = format!("--bucket.endpoint=http://{}", closed.local_addr().unwrap());
+    let error = cloud.open(&[]).note("note").await.unwrap_err();
+    assert!(error.to_string().contains("Connection refused"), "{error}");
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 //! in the bucket in the same view as its own. So traces over midnight are whole, and select nodes know nothing of buckets.
 
 use super::{NodeBucket, runs_seen, runs_within};
-use crate::bucket::{self, Question, Run};
+use crate::bucket::{self, Bucket, Question, Run};
 use crate::leaf::Leaf;
 use crate::node::SLOTS;
 use async_trait::async_trait;
@@ -20,6 +20,15 @@ const ATTEMPTS: usize = 3;
 
 /// For how long a start waits for indexes.
 const FETCHING: Duration = Duration::from_secs(3);
+
+/// How many times a query leaves out unreadable runs and starts again, before it leaves out the whole bucket.
+const RESTARTS: usize = 8;
+
+/// A query that may be partial holds back this many parts. Until the first one is sent, it can start again without a run.
+const HELD_PARTS: usize = 16;
+
+/// Between two checks of the reads that have failed.
+const RECHECK: Duration = Duration::from_secs(1);
 
 /// One plan.
 struct AskedPlan {
@@ -85,6 +94,16 @@ impl NodeBucket {
         if let Some(bucket) = self.bucket.as_ref().filter(|_| !runs.is_empty()) {
             // What is left is fetched later, and a failure is told then.
             let _ = tokio::time::timeout(FETCHING, bucket.keep(&runs, &runs)).await;
+        }
+    }
+
+    /// Clears the report of a failed read once its object is readable or no longer needed. Runs for as long as it is awaited.
+    pub(super) async fn recheck_failed_reads(&self) {
+        let Some(bucket) = &self.bucket else { return };
+        loop {
+            tokio::time::sleep(RECHECK).await;
+            let current_runs = || runs_within(&self.engine.bucket_days(), |_| true, None);
+            bucket.recheck_failed_reads(current_runs).await;
         }
     }
 
@@ -155,24 +174,66 @@ impl NodeBucket {
         if runs.is_empty() {
             return self.of_disk(asked, first_local).await;
         }
-        let may_be_partial = asked.context.is_partial_allowed();
-        if !may_be_partial || self.is_worth_trying(&asked.plan.shape, days).await {
-            match self.of_both(asked, runs, first_local).await {
-                Err(QueryError::Unavailable(why) | QueryError::Storage(why)) if may_be_partial => {
-                    tracing::warn!(%why, "an answer leaves out the days in the bucket");
-                }
-                Err(error) if asked.extent.is_some() => return Err(not_of_node(error)),
-                // As a cluster says it: the query may work later.
-                Err(QueryError::Storage(why)) => return Err(QueryError::Unavailable(why)),
+        if asked.context.is_partial_allowed() {
+            return self.of_readable(asked, days, runs, first_local).await;
+        }
+        let outcome = self.of_both(asked, runs, first_local, 1).await;
+        outcome.map_err(|error| match error {
+            error if asked.extent.is_some() => not_of_node(error),
+            // As a cluster says it: the query may work later.
+            QueryError::Storage(why) => QueryError::Unavailable(why),
+            error => error,
+        })
+    }
+
+    /// For a query that may be partial. It leaves out the runs that cannot be read, or all runs if the bucket is down.
+    async fn of_readable(
+        &self,
+        asked: &AskedPlan,
+        days: &BucketDays,
+        mut runs: Vec<Run>,
+        first_local: u32,
+    ) -> Result<NodeAnswers, QueryError> {
+        let needed = runs.len();
+        if !self.is_worth_trying(&asked.plan.shape, days).await {
+            asked.context.partial().set_because(&self.outage_cause());
+            runs.clear();
+        } else if matches!(asked.plan.shape, Shape::Rows(_)) {
+            // Many rows may be sent before the failure, and they cannot be taken back.
+            self.leave_out_unreadable(asked, &mut runs);
+        }
+        for _ in 0..RESTARTS {
+            if runs.is_empty() {
+                break;
+            }
+            let why = match self.of_both(asked, runs.clone(), first_local, HELD_PARTS).await {
+                Err(QueryError::Unavailable(why) | QueryError::Storage(why)) => why,
+                Ok(answers) if runs.len() < needed => return Ok(incomplete(answers)),
                 outcome => return outcome,
+            };
+            if self.border(asked)?.0.days != days.days {
+                // The object may have been replaced: the caller starts again with the new runs.
+                return Err(just_moved());
+            }
+            tracing::warn!(%why, "a query result leaves out data in the bucket");
+            asked.context.partial().set_because(&why);
+            let tried = runs.len();
+            self.leave_out_unreadable(asked, &mut runs);
+            if runs.len() == tried {
+                break;
             }
         }
-        asked.context.mark_partial();
-        let short = |part| match part {
-            NodePart::End { .. } => NodePart::End { in_sync: false },
-            part => part,
-        };
-        Ok(self.of_disk(asked, first_local).await?.map_ok(short).boxed())
+        Ok(incomplete(self.of_disk(asked, first_local).await?))
+    }
+
+    fn leave_out_unreadable(&self, asked: &AskedPlan, runs: &mut Vec<Run>) {
+        runs.retain(|run| {
+            let error = self.bucket.as_ref().and_then(|bucket| bucket.read_error(run));
+            if let Some(error) = &error {
+                asked.context.partial().set_because(&error.public_message());
+            }
+            error.is_none()
+        });
     }
 
     /// For a query that can do without the bucket.
@@ -182,6 +243,14 @@ impl NodeBucket {
             // Rows of the disk are handed on before the bucket is asked, and cannot be taken back.
             Shape::Rows(_) => is_usable && self.look_at(days).await.is_ok(),
             shape => is_usable || matches!(BucketSight::of(shape), BucketSight::ByIndex),
+        }
+    }
+
+    /// Why the health check of the bucket fails, in words that any client may see.
+    fn outage_cause(&self) -> String {
+        match self.bucket.as_ref().and_then(Bucket::last_error) {
+            Some(error) => error.public_message(),
+            None => "the bucket does not have this store's folder, or is not mounted (see /cluster/bucket)".to_owned(),
         }
     }
 
@@ -218,12 +287,13 @@ impl NodeBucket {
         }
     }
 
-    /// Returns with the first part: most answers have no other, and until then one without the bucket can take their place.
+    /// Returns once it has `held_parts` parts, or all of them. Until then, an answer without some runs can take its place.
     async fn of_both(
         &self,
         asked: &AskedPlan,
         runs: Vec<Run>,
         first_local_day: u32,
+        held_parts: usize,
     ) -> Result<NodeAnswers, QueryError> {
         let why = "some of the days are in the bucket, and a storage node has no --bucket.url";
         let bucket = self
@@ -240,11 +310,24 @@ impl NodeBucket {
             Some(extent) => bucket.query_within(&self.engine, question, extent.clone())?,
             None => (bucket.query(&self.engine, question).await?.map_ok(NodePart::Part)).boxed(),
         };
-        let Some(first) = answers.try_next().await? else {
-            return Ok(stream::empty().boxed());
-        };
-        Ok(stream::iter([Ok(first)]).chain(answers).boxed())
+        let held: Vec<NodePart> = answers.by_ref().take(held_parts).try_collect().await?;
+        let has_ended = held.len() < held_parts;
+        let held = stream::iter(held).map(Ok);
+        Ok(if has_ended {
+            held.boxed()
+        } else {
+            held.chain(answers).boxed()
+        })
     }
+}
+
+/// The same answer with an end that tells a select node that something is missing.
+fn incomplete(answers: NodeAnswers) -> NodeAnswers {
+    let mark = |part| match part {
+        NodePart::End { .. } => NodePart::End { in_sync: false },
+        part => part,
+    };
+    answers.map_ok(mark).boxed()
 }
 
 /// Whether an extent has all that was ever written of its slots.

@@ -1,0 +1,71 @@
+//! The objects of one partition are missing: queries and every status report name the bucket, and other partitions are still read.
+
+use super::*;
+use crate::{joined, under_load};
+
+const CAUSE: &str = "the bucket has no object";
+
+#[test]
+fn a_missing_object_is_named_by_queries_and_by_the_status_of_every_node() {
+    let (_turn, days, mut layout) = (under_load::turn(), Days::new(), joined::layout());
+    layout.storage_flags.push("--retentionPeriod=30d".to_owned());
+    let mut cluster = layout.start();
+    days.send(&cluster.insert[0], &AGES);
+    for node in &mut cluster.storage {
+        assert!(node.stop().success());
+        node.start_again_with_flags(&days.flags());
+    }
+    // No query reads the bucket before the objects are gone, so none of them is cached.
+    wait(|| days.are_moved(&Vec::from_iter(&cluster.storage)));
+    wait(|| days.is_swept(&cluster.storage[0]));
+    let (_, mut objects) = days.objects(&cluster.storage[0]).swap_remove(0);
+    objects.retain(|path| path.extension().unwrap() == "spans");
+    let contents = Vec::from_iter(objects.iter().map(|path| std::fs::read(path).unwrap()));
+    objects.iter().try_for_each(std::fs::remove_file).unwrap();
+
+    let select = &cluster.select[0];
+    let by_id = format!("/select/jaeger/api/traces/{:032x}", LEAKY_TRACE + 1);
+    for path in [format!("{by_id}?{WHOLE}"), by_id.clone()] {
+        wait(|| {
+            let (status, body) = select.get(&path);
+            ensure(status == 502 && body.contains(&format!("unavailable: {CAUSE}")), &body)
+        });
+    }
+    // One node, or two, have read that trace. All report it.
+    for node in &cluster.storage {
+        wait(|| {
+            let warnings = node.get_json("/cluster/status")["warnings"].to_string();
+            ensure(warnings.contains(CAUSE), &warnings)
+        });
+    }
+    let warnings = select.get_json("/select/ui/status")["warnings"].to_string();
+    assert!(warnings.contains(CAUSE), "{warnings}");
+    let is_failing = |node: &Server| node.metric("vt_bucket_failing") == Some(1.0);
+    wait(|| ensure(cluster.storage.iter().any(is_failing), "no node is failing"));
+
+    let (start, end) = days.since(10);
+    let search = format!("/select/jaeger/api/traces?service=front&limit=500&start={start}000000&end={end}000000");
+    let (status, body) = select.get(&search);
+    assert_eq!(status, 200, "{body}");
+    let result: Value = serde_json::from_str(&body).unwrap();
+    assert_eq!(
+        result["data"].as_array().unwrap().len(),
+        (AGES.len() - 1) * TRACES_A_DAY as usize
+    );
+    assert!(
+        result["errors"][0]["msg"].as_str().unwrap().starts_with(CAUSE),
+        "{}",
+        result["errors"]
+    );
+
+    for (path, content) in objects.iter().zip(contents) {
+        // A node must not see half of it: that would count as damage.
+        let unfinished = days.bucket.path().join("unfinished");
+        std::fs::write(&unfinished, content).unwrap();
+        std::fs::rename(&unfinished, path).unwrap();
+    }
+    wait(|| {
+        let warnings = cluster.storage[0].get_json("/cluster/status")["warnings"].to_string();
+        ensure(!warnings.contains(CAUSE), &warnings)
+    });
+}
