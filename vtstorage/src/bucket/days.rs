@@ -2,8 +2,8 @@
 //! list a folder.
 
 use super::Bucket;
-use super::client::AT_ONCE;
-use super::error::BucketError;
+use super::client::{AT_ONCE, Retries};
+use super::error::{BucketError, RequestFailure};
 use super::format::{Run, day_from_bytes, day_to_bytes};
 use super::paths::{self, Writer};
 use bytes::Bytes;
@@ -103,7 +103,7 @@ impl Bucket {
     /// # Errors
     /// When the bucket fails.
     pub async fn put_note(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
-        self.client.put(name, bytes).await
+        self.client.with_retries(Retries::None).put(name, bytes).await
     }
 
     /// What [`Self::put_note`] has stored, if anything.
@@ -111,7 +111,7 @@ impl Bucket {
     /// # Errors
     /// When the bucket fails.
     pub async fn note(&self, name: &str) -> Result<Option<Bytes>, BucketError> {
-        match self.client.get(name, 0).await {
+        match self.client.with_retries(Retries::None).get(name, 0).await {
             Err(BucketError::Missing(_)) => Ok(None),
             outcome => outcome.map(Some),
         }
@@ -149,6 +149,7 @@ impl Bucket {
             removed.map_err(|error| BucketError::Request {
                 verb: "delete",
                 name: folder.to_owned(),
+                cause: RequestFailure::Other,
                 why: error.to_string(),
             })?;
         }

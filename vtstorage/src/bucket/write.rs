@@ -136,7 +136,18 @@ impl Work {
 
     pub(super) fn wait<T>(&self, request: impl Future<Output = Result<T, BucketError>>) -> Result<T, BucketError> {
         self.go_on()?;
-        let outcome = self.client.threads().block_on(request);
+        // A request may be retried for minutes, which must not hold up a shutdown.
+        let abandoned = async {
+            while self.caller.strong_count() > 0 {
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+        };
+        let outcome = self.client.threads().block_on(async {
+            tokio::select! {
+                outcome = request => outcome,
+                () = abandoned => Err(StorageError::Closed.into()),
+            }
+        });
         self.working_since.set(Instant::now());
         outcome
     }

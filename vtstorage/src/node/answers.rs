@@ -2,6 +2,7 @@
 
 use crate::cluster::{ClusterNode, MoveConfig, ProposeError};
 use crate::engine::store::Engine;
+use crate::transfer::Route;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -16,6 +17,7 @@ pub(super) struct Status {
     pub(super) engine: Arc<Engine>,
     pub(super) flags: GivenFlags,
     pub(super) moves: MoveConfig,
+    pub(super) route: Route,
 }
 
 pub(super) fn error(status: StatusCode, why: impl ToString) -> Response {

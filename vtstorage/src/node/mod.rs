@@ -255,6 +255,7 @@ struct Node {
     local: Arc<LocalNode>,
     given: GivenFlags,
     moves: MoveConfig,
+    route: Route,
     delivery: HintDelivery,
     snapshots: Arc<Snapshots>,
     disk: Arc<RocksDisk>,
@@ -325,7 +326,7 @@ impl Node {
             bucket,
             delivery: HintDelivery::start(
                 hints,
-                recipients(route, cluster.clone()),
+                recipients(route.clone(), cluster.clone()),
                 cluster.clone().hint_fates(),
                 bytes_per_second,
             ),
@@ -336,6 +337,7 @@ impl Node {
             snapshots,
             disk,
             moves: config.transfers.moves(),
+            route,
             tasks,
         })
     }
@@ -346,6 +348,7 @@ impl Node {
             engine: self.engine.clone(),
             flags: self.given,
             moves: self.moves,
+            route: self.route.clone(),
         }
     }
 

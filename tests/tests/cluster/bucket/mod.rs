@@ -6,6 +6,7 @@ mod on_s3;
 #[allow(dead_code, reason = "the tests of vtstorage use the rest")]
 #[path = "../../../../vtstorage/src/bucket/tests/server.rs"]
 mod server;
+mod unreadable;
 
 use super::secret::Secret;
 use common::date::Date;

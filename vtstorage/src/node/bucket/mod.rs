@@ -159,7 +159,7 @@ impl NodeBucket {
     /// Runs for as long as it is awaited.
     pub async fn follow(self: Arc<Self>) {
         // Apart: a day may take long to write, and a bucket long to fail.
-        tokio::join!(self.work(), self.probe(), self.publish());
+        tokio::join!(self.work(), self.probe(), self.publish(), self.recheck_failed_reads());
     }
 
     async fn work(&self) {

@@ -93,6 +93,7 @@ impl NodeBucket {
         without_flag
             .or_else(|| self.unusable.lock().clone())
             .or_else(|| self.failure.lock().clone())
+            .or_else(|| self.bucket.as_ref()?.failure())
             .or_else(|| self.thinning_failure.lock().clone())
             .or_else(|| of_moves.map(|(count, why)| format!("a move has failed, {count} in a row: {why}")))
     }

@@ -3,6 +3,7 @@
 mod losses;
 mod room;
 mod thinning;
+mod unreadable;
 
 use super::{Memory, NamedBucket, NodeBucket, OldDaysConfig, Trouble};
 use crate::bucket::BucketConfig;
