@@ -77,7 +77,8 @@ bucket:
   # -- Old days move to this bucket (docs/bucket.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
   # the disks
   url: ""
-  # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`
+  # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`. Set `server.retentionPeriod` higher:
+  # its default is `7d` too, so days would expire as they become due
   after: ""
   # -- Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
   endpoint: ""
