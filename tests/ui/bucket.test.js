@@ -1,6 +1,7 @@
 // With a bucket that has lost an object, no page says that there are no traces, and the status names the cause.
 
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +28,8 @@ before(async () => {
   const first = await start([], data);
   const span = { id: 'b'.repeat(16), service: 'shop', name: 'pay', kind: 2, duration: 1 };
   await send(first.url, [
-    { ...span, trace: TRACE, start: Date.now() - 5 * DAY },
+    // The index on the disk would hold all of a smaller trace.
+    ...Array.from({ length: 500 }, () => ({ ...span, id: randomBytes(8).toString('hex'), trace: TRACE, start: Date.now() - 5 * DAY })),
     { ...span, trace: 'c'.repeat(32), start: Date.now() - 4 * DAY },
   ]);
   await first.stop();

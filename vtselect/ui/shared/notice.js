@@ -66,7 +66,7 @@ export function partialNote() {
   return make(
     'p',
     { class: 'note warning', role: 'status' },
-    `${sentence(partialReason())} What is shown may lack spans, and numbers may be too low.`,
+    `${sentence(`${partialReason()}.`)} What is shown may lack spans, and numbers may be too low.`,
   );
 }
 

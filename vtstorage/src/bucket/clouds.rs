@@ -111,6 +111,8 @@ fn build_error(error: &object_store::Error, settings: &[Setting]) -> BucketError
         }
         names.push(setting.name.as_str());
     }
+    // What is still quoted may be a part of a value, such as a field of a JSON key.
+    message = Vec::from_iter(message.split('"').step_by(2)).join("(hidden)");
     let certificates = ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter();
     names.extend(certificates.filter(|name| std::env::var_os(name).is_some()));
     if !names.is_empty() {

@@ -36,6 +36,8 @@ pub(super) enum InvalidValue {
     NotUtf8,
     #[error("expected one line without control characters")]
     NotOneLine,
+    #[error("expected only ASCII characters")]
+    NotAscii,
     #[error("it is longer than {0} bytes")]
     TooLong(usize),
     #[error("expected a URL that begins with https:// or http://")]
@@ -217,6 +219,7 @@ impl Setting {
                 let is_valid = read(value).is_none_or(|token| token.len() <= MAX_TOKEN_BYTES);
                 require(is_valid, InvalidValue::NotTokenFile)
             }
+            "default_content_type" => require(value.is_ascii(), InvalidValue::NotAscii),
             "http2_max_frame_size" => {
                 let is_valid = value.parse().is_ok_and(|size: u32| FRAME_SIZES.contains(&size));
                 require(is_valid, InvalidValue::NotFrameSize)

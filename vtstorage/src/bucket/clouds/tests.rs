@@ -39,7 +39,7 @@ fn a_value_that_would_abort_a_client_is_refused_by_name() {
     let mut token_file = tempfile::NamedTempFile::new().unwrap();
     std::io::Write::write_all(&mut token_file, b"secret\n").unwrap();
     let token_path = token_file.path().to_str().unwrap();
-    let cases: [(Cloud, &str, &[u8]); 19] = [
+    let cases: [(Cloud, &str, &[u8]); 20] = [
         (Cloud::S3, "AWS_ACCESS_KEY_ID", b"secret\nsecret"),
         (Cloud::S3, "AWS_SECRET_ACCESS_KEY", b"secret\xff"),
         (Cloud::S3, "AWS_ENDPOINT_URL", b"secret:9000"),
@@ -65,6 +65,7 @@ fn a_value_that_would_abort_a_client_is_refused_by_name() {
         (Cloud::Azure, "AZURE_TENANT_ID", b"secret tenant"),
         (Cloud::Azure, "AZURE_STORAGE_SAS_TOKEN", long.as_bytes()),
         (Cloud::Azure, "AZURITE_BLOB_STORAGE_URL", b"secret:10000"),
+        (Cloud::Azure, "AZURE_DEFAULT_CONTENT_TYPE", "é".as_bytes()),
         (Cloud::Azure, "IDENTITY_ENDPOINT", b"secret"),
         (Cloud::Azure, "IDENTITY_HEADER", b"secret\n"),
     ];
@@ -87,6 +88,18 @@ fn a_value_that_a_client_rejects_is_named_and_not_shown() {
     let error = build(Cloud::S3, "traces", &settings, &config).unwrap_err().to_string();
     assert!(
         error.contains("the value of AWS_UNSIGNED_PAYLOAD") && !error.contains("hunter2"),
+        "{error}"
+    );
+}
+
+#[test]
+fn no_part_of_a_json_key_is_shown() {
+    let config = with_endpoint("http://127.0.0.1:1");
+    let key = br#"{"disable_oauth": "hunter2"}"#;
+    let settings = read(Cloud::Gcs, &config, &[("GOOGLE_SERVICE_ACCOUNT_KEY", key)]).unwrap();
+    let error = build(Cloud::Gcs, "traces", &settings, &config).unwrap_err().to_string();
+    assert!(
+        error.contains("GOOGLE_SERVICE_ACCOUNT_KEY") && !error.contains("hunter2"),
         "{error}"
     );
 }
