@@ -3,7 +3,7 @@
 
 use super::Bucket;
 use super::client::{AT_ONCE, VersionedObject};
-use super::error::BucketError;
+use super::error::{BucketError, RequestFailure};
 use super::format::{Run, day_from_bytes, day_to_bytes};
 use super::paths::{self, Writer};
 use bytes::Bytes;
@@ -142,6 +142,7 @@ impl Bucket {
             removed.map_err(|error| BucketError::Request {
                 verb: "delete",
                 name: folder.to_owned(),
+                cause: RequestFailure::Other,
                 why: error.to_string(),
             })?;
         }

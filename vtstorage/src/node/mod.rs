@@ -258,6 +258,7 @@ struct Node {
     local: Arc<LocalNode>,
     given: GivenFlags,
     moves: MoveConfig,
+    route: Route,
     delivery: HintDelivery,
     snapshots: Arc<Snapshots>,
     disk: Arc<RocksDisk>,
@@ -329,7 +330,7 @@ impl Node {
             bucket,
             delivery: HintDelivery::start(
                 hints,
-                recipients(route, cluster.clone()),
+                recipients(route.clone(), cluster.clone()),
                 cluster.clone().hint_fates(),
                 bytes_per_second,
             ),
@@ -340,6 +341,7 @@ impl Node {
             snapshots,
             disk,
             moves: config.transfers.moves(),
+            route,
             tasks,
         })
     }
@@ -350,6 +352,7 @@ impl Node {
             engine: self.engine.clone(),
             flags: self.given,
             moves: self.moves,
+            route: self.route.clone(),
         }
     }
 

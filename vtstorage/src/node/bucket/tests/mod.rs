@@ -5,6 +5,7 @@ mod reopening;
 mod restores;
 mod room;
 mod thinning;
+mod unreadable;
 
 use super::{Memory, NamedBucket, NodeBucket, OldDaysConfig, Trouble};
 use crate::bucket::BucketConfig;
