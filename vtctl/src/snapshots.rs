@@ -6,6 +6,8 @@ use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// How long a member may take: it syncs its disk.
@@ -22,6 +24,39 @@ pub(crate) enum SnapshotOrder {
     Delete(String),
 }
 
+/// One request to a member.
+#[derive(Clone, Copy, Debug)]
+enum SnapshotCall<'a> {
+    Prepare { name: &'a str, backup_id: &'a str },
+    Create { name: &'a str, backup_id: Option<&'a str> },
+    List,
+    Delete { name: &'a str },
+}
+
+impl SnapshotCall<'_> {
+    fn path(self) -> String {
+        let action = match self {
+            Self::Prepare { name, backup_id } => format!("prepare?name={name}&backup_id={backup_id}"),
+            Self::Create {
+                name,
+                backup_id: Some(backup_id),
+            } => format!("create?name={name}&backup_id={backup_id}"),
+            Self::Create { name, backup_id: None } => format!("create?name={name}"),
+            Self::List => "list".to_owned(),
+            Self::Delete { name } => format!("delete?name={name}"),
+        };
+        format!("/internal/snapshot/{action}")
+    }
+
+    fn timeout(self) -> Duration {
+        match self {
+            // The other members deliver no hints while they wait.
+            Self::Prepare { .. } => ask::PATIENCE,
+            _ => PATIENCE,
+        }
+    }
+}
+
 /// What came of it, to be shown.
 #[derive(Serialize, Debug)]
 #[serde(untagged)]
@@ -34,7 +69,12 @@ pub(crate) enum Outcome {
 #[derive(Serialize, Debug)]
 pub(crate) struct Done {
     snapshot: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup_id: Option<String>,
     members: Vec<MemberDone>,
+    /// Addresses of members that stayed at an old version during all attempts
+    #[serde(skip)]
+    lagging: Vec<String>,
 }
 
 #[derive(Serialize, Debug)]
@@ -66,7 +106,8 @@ struct Listing {
     /// Addresses of the others
     missing: Vec<String>,
     versions: BTreeSet<u64>,
-    /// Each member has it, of one version: the cluster can be restored from it
+    backup_ids: BTreeSet<String>,
+    /// Each member has it, of one version and one backup: the cluster can be restored from it
     complete: bool,
 }
 
@@ -103,6 +144,7 @@ struct Record {
     name: String,
     made_unix_ms: u64,
     version: Option<u64>,
+    backup_id: Option<String>,
 }
 
 /// Why nothing was begun.
@@ -112,6 +154,8 @@ pub(crate) enum SnapshotError {
     Ask(#[from] AskError),
     #[error("the answer is not of a storage node: {0}")]
     Strange(#[from] serde_json::Error),
+    #[error("cannot generate a random backup id: {0}")]
+    Random(io::Error),
 }
 
 /// Asks the first node of `addrs` that answers for the members, and has each of them carry out the order.
@@ -132,38 +176,90 @@ pub(crate) async fn carry_out(
         }],
         Err(error) => return Err(error.into()),
     };
-    let tell = async |order: &SnapshotOrder| tell_all(caller, &members, order).await;
+    let tell = async |members: &[Member], call: SnapshotCall<'_>| tell_all(caller, members, call).await;
     Ok(match order {
-        SnapshotOrder::Create(name) => Outcome::Done(create(name, tell).await),
-        SnapshotOrder::Delete(name) => Outcome::Done(done(name, tell(order).await)),
-        SnapshotOrder::List => Outcome::Listed(listed(tell(order).await)),
+        SnapshotOrder::Create(name) => Outcome::Done(create(name, &members, tell).await?),
+        SnapshotOrder::Delete(name) => Outcome::Done(done(name, tell(&members, SnapshotCall::Delete { name }).await)),
+        SnapshotOrder::List => Outcome::Listed(listed(tell(&members, SnapshotCall::List).await)),
     })
 }
 
 /// A command that takes effect between the snapshots of two members is no reason for a nightly backup to fail: they are made again.
-async fn create(name: &str, tell: impl AsyncFn(&SnapshotOrder) -> Answers) -> Done {
-    let order = SnapshotOrder::Create(name.to_owned());
-    let mut made = done(name, tell(&order).await);
+async fn create(
+    name: &str,
+    members: &[Member],
+    tell: impl AsyncFn(&[Member], SnapshotCall<'_>) -> Answers,
+) -> Result<Done, SnapshotError> {
+    let mut made = attempt(name, members, &tell).await?;
+    let first_versions: Vec<Option<u64>> = made.members.iter().map(|member| member.version).collect();
     for _ in 1..ATTEMPTS {
         // A member refuses a name that it has. So if none has refused, what is deleted here was made a moment ago.
         if made.failed() > 0 || made.is_of_one_version() {
             break;
         }
-        tell(&SnapshotOrder::Delete(name.to_owned())).await;
-        made = done(name, tell(&order).await);
+        tell(members, SnapshotCall::Delete { name }).await;
+        made = attempt(name, members, &tell).await?;
     }
-    made
+    let newest = made.members.iter().filter_map(|member| member.version).max();
+    let with_first = made.members.iter().zip(first_versions);
+    let lagging = with_first.filter(|(member, first)| member.version == *first && member.version < newest);
+    made.lagging = lagging.map(|(member, _)| member.addr.clone()).collect();
+    Ok(made)
 }
 
-async fn tell_all(caller: &Caller, members: &[Member], order: &SnapshotOrder) -> Answers {
-    let path = match order {
-        SnapshotOrder::Create(name) => format!("/internal/snapshot/create?name={name}"),
-        SnapshotOrder::Delete(name) => format!("/internal/snapshot/delete?name={name}"),
-        SnapshotOrder::List => "/internal/snapshot/list".to_owned(),
-    };
+/// Prepares all members before any of them makes its snapshot, so that no hint is missing from all snapshots.
+async fn attempt(
+    name: &str,
+    members: &[Member],
+    tell: &impl AsyncFn(&[Member], SnapshotCall<'_>) -> Answers,
+) -> Result<Done, SnapshotError> {
+    let id = random_backup_id().map_err(SnapshotError::Random)?;
+    let prepared = tell(members, SnapshotCall::Prepare { name, backup_id: &id }).await;
+    if prepared.iter().any(|(_, answer)| cannot_prepare(answer)) {
+        // A restore would reject a backup in which only some snapshots have the id.
+        return Ok(done(
+            name,
+            tell(members, SnapshotCall::Create { name, backup_id: None }).await,
+        ));
+    }
+    let (ready, mut answers): (Answers, Answers) = prepared.into_iter().partition(|(_, answer)| answer.is_ok());
+    let ready: Vec<Member> = ready.into_iter().map(|(member, _)| member).collect();
+    answers.extend(
+        tell(
+            &ready,
+            SnapshotCall::Create {
+                name,
+                backup_id: Some(&id),
+            },
+        )
+        .await,
+    );
+    answers.sort_by_key(|(answering, _)| members.iter().position(|member| member.id == answering.id));
+    Ok(Done {
+        backup_id: Some(id),
+        ..done(name, answers)
+    })
+}
+
+/// True if the member runs an earlier release, which lacks the route. Its gRPC server may answer unknown paths with an empty 200.
+fn cannot_prepare(answer: &Result<String, AskError>) -> bool {
+    match answer {
+        Ok(body) => body.is_empty(),
+        Err(error) => matches!(error, AskError::Refused { status: 404, .. }),
+    }
+}
+
+fn random_backup_id() -> io::Result<String> {
+    let mut bytes = [0; 8];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(format!("{:016x}", u64::from_be_bytes(bytes)))
+}
+
+async fn tell_all(caller: &Caller, members: &[Member], call: SnapshotCall<'_>) -> Answers {
+    let path = call.path();
     let tell = |member: &Member| {
         let (path, addr) = (&path, caller.addr_of_member(&member.addr));
-        async move { ask::of(caller, &addr, Method::POST, path, "", PATIENCE).await }
+        async move { ask::of(caller, &addr, Method::POST, path, "", call.timeout()).await }
     };
     let told = join_all(members.iter().map(tell)).await;
     let mut answers: Answers = members.iter().cloned().zip(told).collect();
@@ -199,7 +295,9 @@ fn done(name: &str, answers: Answers) -> Done {
     };
     Done {
         snapshot: name.to_owned(),
+        backup_id: None,
         members: answers.into_iter().map(member).collect(),
+        lagging: Vec::new(),
     }
 }
 
@@ -238,12 +336,14 @@ fn listing(name: String, held: &[(String, Record)], known: &[String], all_known:
     let has = |addr: &&String| held.iter().any(|(holder, _)| holder == *addr);
     let missing: Vec<String> = known.iter().filter(|addr| !has(addr)).cloned().collect();
     let versions: BTreeSet<u64> = held.iter().filter_map(|(_, record)| record.version).collect();
+    let backup_ids: BTreeSet<Option<&String>> = held.iter().map(|(_, record)| record.backup_id.as_ref()).collect();
     let first = held.iter().map(|(_, record)| record.made_unix_ms).min().unwrap_or(0);
     Listing {
         name,
         made: humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(first)).to_string(),
         members: held.len(),
-        complete: all_known && missing.is_empty() && versions.len() <= 1,
+        complete: all_known && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
+        backup_ids: backup_ids.into_iter().flatten().cloned().collect(),
         missing,
         versions,
     }
@@ -255,14 +355,7 @@ impl Outcome {
         match (self, order) {
             (Self::Listed(listed), _) if listed.unknown.is_empty() => None,
             (Self::Listed(listed), _) => Some(format!("{} members gave no list", listed.unknown.len())),
-            (Self::Done(done), SnapshotOrder::Create(name)) => done.fault("made").or_else(|| {
-                (!done.is_of_one_version()).then(|| {
-                    format!(
-                        "the cluster has changed during each of {ATTEMPTS} attempts, and the snapshots do not fit together: \
-                         vtctl snapshot delete {name} --yes, and make another one"
-                    )
-                })
-            }),
+            (Self::Done(done), SnapshotOrder::Create(_)) => done.fault("made").or_else(|| done.mismatch()),
             (Self::Done(done), _) => done.fault("deleted"),
         }
     }
@@ -277,6 +370,26 @@ impl Done {
         self.members.windows(2).all(|pair| pair[0].version == pair[1].version)
     }
 
+    /// Why the snapshots cannot be restored together, if they cannot.
+    fn mismatch(&self) -> Option<String> {
+        if self.is_of_one_version() {
+            return None;
+        }
+        let cause = if self.lagging.is_empty() {
+            format!("the cluster has changed during each of {ATTEMPTS} attempts")
+        } else {
+            format!(
+                "{} did not receive the latest cluster state during {ATTEMPTS} attempts (check the connection to the other \
+                 storage nodes)",
+                self.lagging.join(", ")
+            )
+        };
+        Some(format!(
+            "{cause}, and the snapshots do not fit together: vtctl snapshot delete {} --yes, and make another one",
+            self.snapshot
+        ))
+    }
+
     fn fault(&self, verb: &str) -> Option<String> {
         let (all, failed) = (self.members.len(), self.failed());
         (failed > 0).then(|| format!("{} was not {verb} on {failed} of {all} members", self.snapshot))
@@ -286,7 +399,7 @@ impl Done {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::cell::{Cell, RefCell};
+    use std::cell::RefCell;
 
     fn member(id: &str) -> Member {
         Member {
@@ -322,29 +435,112 @@ mod tests {
         assert_eq!(lacking, "monday was not made on 1 of 2 members");
     }
 
-    /// Makes a snapshot of two members, of which the second answers with `second`, one by one. Says how often it was deleted.
-    fn create_with(second: Vec<Result<String, AskError>>) -> (Done, usize) {
-        let (second, deleted) = (RefCell::new(second.into_iter()), Cell::new(0));
-        let made = futures::executor::block_on(create("monday", async |order| {
-            if matches!(order, SnapshotOrder::Delete(_)) {
-                deleted.set(deleted.get() + 1);
-                return Vec::new();
-            }
-            let second = second.borrow_mut().next().expect("no more attempts than answers");
-            vec![(member("a"), made(7)), (member("b"), second)]
-        }));
-        (made, deleted.get())
+    type Answer = Result<String, AskError>;
+
+    fn prepared() -> Answer {
+        Ok(r#"{"prepared":"monday"}"#.to_owned())
+    }
+
+    /// Makes a snapshot of two members. The first is always at version 7; the second answers `prepare` as given, and `create`
+    /// with `creates`, one by one. Also returns all requests, each after the id of its member.
+    fn create_with(prepare: fn() -> Answer, creates: Vec<Answer>) -> (Done, Vec<String>) {
+        let creates = RefCell::new(creates.into_iter());
+        let requests = RefCell::new(Vec::new());
+        let tell = async |members: &[Member], call: SnapshotCall<'_>| -> Answers {
+            let answer = |member: &Member| {
+                let path = call.path().replace("/internal/snapshot/", "");
+                requests.borrow_mut().push(format!("{} {path}", member.id));
+                let answer = match (call, member.id.as_str()) {
+                    (SnapshotCall::Prepare { .. }, "b") => prepare(),
+                    (SnapshotCall::Prepare { .. }, _) => prepared(),
+                    (SnapshotCall::Create { .. }, "b") => {
+                        creates.borrow_mut().next().expect("no more attempts than answers")
+                    }
+                    _ => made(7),
+                };
+                (member.clone(), answer)
+            };
+            members.iter().map(answer).collect()
+        };
+        let done = futures::executor::block_on(create("monday", &[member("a"), member("b")], tell));
+        (done.unwrap(), requests.into_inner())
+    }
+
+    fn deletions(requests: &[String]) -> usize {
+        requests
+            .iter()
+            .filter(|request| request.starts_with("a delete"))
+            .count()
+    }
+
+    #[test]
+    fn all_members_are_prepared_before_the_first_snapshot() {
+        let (done, requests) = create_with(prepared, vec![made(7)]);
+        let id = done.backup_id.unwrap();
+        let expected = ["a prepare", "b prepare", "a create", "b create"];
+        assert_eq!(
+            requests,
+            expected.map(|call| format!("{call}?name=monday&backup_id={id}"))
+        );
+        assert_ne!(create_with(prepared, vec![made(7)]).0.backup_id, Some(id));
+    }
+
+    #[test]
+    fn no_snapshot_gets_a_backup_id_while_a_member_runs_an_earlier_release() {
+        let not_found: fn() -> Answer = || {
+            Err(AskError::Refused {
+                addr: "b:1".to_owned(),
+                status: 404,
+                text: String::new(),
+            })
+        };
+        for earlier_release in [not_found, || Ok(String::new())] {
+            let (done, requests) = create_with(earlier_release, vec![made(7)]);
+            assert_eq!(requests[2..], ["a create?name=monday", "b create?name=monday"]);
+            assert_eq!((done.failed(), done.backup_id), (0, None));
+        }
+    }
+
+    #[test]
+    fn a_member_that_was_not_prepared_fails_the_backup() {
+        let (done, _) = create_with(|| away("b:1"), Vec::new());
+        assert_eq!(done.fault("made").unwrap(), "monday was not made on 1 of 2 members");
     }
 
     #[test]
     fn snapshots_that_do_not_fit_together_are_made_again() {
-        let (done, deleted) = create_with(vec![made(6), made(8), made(7)]);
-        assert!(done.is_of_one_version() && deleted == 2, "{done:?}, {deleted}");
-        let (done, deleted) = create_with((0..ATTEMPTS).map(|_| made(8)).collect());
-        assert!(!done.is_of_one_version() && deleted == ATTEMPTS - 1, "{done:?}");
+        let (done, requests) = create_with(prepared, vec![made(6), made(8), made(7)]);
+        assert!(done.is_of_one_version() && deletions(&requests) == 2, "{requests:?}");
+        let (done, requests) = create_with(prepared, (1..).take(ATTEMPTS).map(made).collect());
+        assert_eq!(deletions(&requests), ATTEMPTS - 1);
+        assert!(done.mismatch().unwrap().starts_with("the cluster has changed"));
         // The member may have refused because it has an earlier snapshot of that name.
-        let (done, deleted) = create_with(vec![away("b:1")]);
-        assert_eq!((done.failed(), deleted), (1, 0));
+        let (done, requests) = create_with(prepared, vec![away("b:1")]);
+        assert_eq!((done.failed(), deletions(&requests)), (1, 0));
+    }
+
+    #[test]
+    fn a_member_that_is_cut_off_from_its_peers_is_named() {
+        let (done, _) = create_with(prepared, (0..ATTEMPTS).map(|_| made(6)).collect());
+        let message = done.mismatch().unwrap();
+        assert!(
+            message.starts_with("b:1 did not receive the latest cluster state"),
+            "{message}"
+        );
+    }
+
+    #[test]
+    fn snapshots_of_different_backups_are_not_listed_as_complete() {
+        let is_complete = |ids: [Option<&str>; 2]| {
+            let list = |id| {
+                let record = serde_json::json!({ "name": "x", "made_unix_ms": 0, "version": 1, "backup_id": id });
+                Ok(serde_json::json!({ "snapshots": [record] }).to_string())
+            };
+            listed(vec![(member("a"), list(ids[0])), (member("b"), list(ids[1]))]).snapshots[0].complete
+        };
+        assert!(is_complete([Some("1"), Some("1")]));
+        assert!(!is_complete([Some("1"), Some("2")]));
+        assert!(!is_complete([Some("1"), None]));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Faults of a cluster of real processes, under load: a module for each, named after the fault. In all of them no export
 //! fails beyond one retry, no read is short without saying so, and afterwards everything is there once.
 
+mod backups;
 mod bucket;
 mod by_the_manual;
 mod crashed_while_draining;

@@ -112,10 +112,14 @@ fn no_program_takes_orders_from_who_shows_nothing() {
         .fold(Options::default().flag(LOG_ROUTES), Options::flag)
         .start();
     let refused = try_all(&single);
-    let snapshots = ["/internal/snapshot/create", "/internal/snapshot/delete"];
+    let snapshots = [
+        "/internal/snapshot/prepare",
+        "/internal/snapshot/create",
+        "/internal/snapshot/delete",
+    ];
     let of_store = ["/internal/damage/accept", "/internal/queries/end"];
     assert!(
-        refused.is_superset(&own(&[snapshots, of_store].concat())),
+        refused.is_superset(&own(&[&snapshots[..], &of_store].concat())),
         "{refused:?}"
     );
 

@@ -212,6 +212,7 @@ impl Core {
             remembered: self.witnesses.all(),
             consensus: self.identity.consensus(),
             goes_on: self.goes_on(),
+            restored_from: self.identity.restored_from(),
         }
     }
 

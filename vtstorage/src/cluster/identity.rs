@@ -1,5 +1,6 @@
 //! What a node knows of itself, and keeps: its id, and the cluster that it belongs to.
 
+use super::backup::Backup;
 use super::disk::{self, Batch, Family, MetaDisk, RocksDisk};
 use common::cluster::{ClusterId, NewMember, NodeId};
 use parking_lot::Mutex;
@@ -27,6 +28,8 @@ struct Record {
     /// How often it has noticed that its disk was put back to an earlier state
     #[serde(default, skip_serializing_if = "is_zero")]
     life: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_from: Option<Backup>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -52,6 +55,7 @@ impl Record {
             founding: None,
             consensus: None,
             life: 0,
+            restored_from: None,
         }
     }
 
@@ -115,6 +119,11 @@ impl Identity {
     /// How often the node has noticed that its disk was put back to an earlier state.
     pub(super) fn life(&self) -> u64 {
         self.who().life
+    }
+
+    /// The backup that the node was last restored from.
+    pub(super) fn restored_from(&self) -> Option<Backup> {
+        self.record.lock().restored_from.clone()
     }
 
     /// Where the node keeps who it is.
@@ -244,12 +253,18 @@ pub(super) fn node_on(disk: &dyn MetaDisk) -> io::Result<NodeId> {
     present(disk).map(|record| record.node)
 }
 
-/// Has the node on `disk` belong to `cluster`, whatever it belonged to. Gives the node's id.
-pub(super) fn put_cluster(disk: &dyn MetaDisk, cluster: ClusterId, batch: &mut Batch) -> io::Result<NodeId> {
+/// Moves the node on `disk` into `cluster`, which is restored from `backup`. Returns the node's id.
+pub(super) fn put_restored(
+    disk: &dyn MetaDisk,
+    cluster: ClusterId,
+    backup: &Backup,
+    batch: &mut Batch,
+) -> io::Result<NodeId> {
     let record = Record {
         cluster: Some(cluster),
         founding: None,
         consensus: None,
+        restored_from: Some(backup.clone()),
         ..present(disk)?
     };
     put(&record, batch).map(|()| record.node)

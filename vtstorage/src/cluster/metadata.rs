@@ -42,6 +42,15 @@ pub(crate) fn members_key(disk: &RocksDisk) -> io::Result<Option<AgreedKey>> {
     Ok(state.and_then(|state| state.members_key))
 }
 
+/// The version of the cluster state in a directory that no process has open. Changes nothing, and blocks.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub(crate) fn state_version(path: &Path) -> io::Result<Option<u64>> {
+    let state = raft::state_of(RocksDisk::peek(path, Family::State)?)?;
+    Ok(state.map(|state| state.version))
+}
+
 /// Whether the cluster was this node alone, as far as can be read.
 fn is_alone(path: &Path) -> bool {
     let state = RocksDisk::peek(path, Family::State).and_then(raft::state_of);

@@ -2,6 +2,7 @@
 //! answer reads, and how marks are lifted. It knows nothing of spans, and outside of [`grpc`]
 //! nothing of sockets: other nodes are [`Peer`]s.
 
+mod backup;
 mod barriers;
 mod boot_instant;
 mod config;
@@ -37,6 +38,7 @@ mod tests;
 mod witnesses;
 
 pub use self::core::{About, LocalStore, MoveConfig};
+pub use backup::Backup;
 pub use config::ClusterConfig;
 pub(crate) use config::MOST_COPIES;
 pub use hints::HintPass;

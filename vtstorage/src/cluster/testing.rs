@@ -111,3 +111,12 @@ impl LocalStore for Nobody {
         20_000
     }
 }
+
+/// A backup that was made on 2023-11-14 at 22:13:20 UTC.
+pub(crate) fn backup(name: &str, id: Option<&str>) -> super::Backup {
+    super::Backup {
+        name: name.to_owned(),
+        made_unix_ms: 1_700_000_000_000,
+        id: id.map(str::to_owned),
+    }
+}

@@ -77,6 +77,7 @@ const REQUIRED_RIGHTS: &[(&str, Need)] = &[
     ("/vt.v1.Storage", Need::Nodes),
     ("/vt.v1.Raft", Need::Nodes),
     ("/cluster/in_sync", Need::Health),
+    ("/internal/snapshot/prepare", Need::OrderToAll),
     ("/internal/snapshot/create", Need::OrderToAll),
     ("/internal/snapshot/delete", Need::OrderToAll),
 ];

@@ -1,5 +1,6 @@
 //! The contract's types as messages and back.
 
+use crate::cluster::backup::Backup;
 use crate::cluster::peer::{Calendar, ConsensusMessage, Introduction, LeaseOutcome, LeaseReply, LeaseRequest};
 use crate::cluster::witnesses::Remembered;
 use common::cluster::{ClusterId, Incarnation, Level, NewMember, NodeId, Progress, Report, Room};
@@ -59,6 +60,23 @@ pub(super) fn introduction(introduction: Introduction) -> proto::Introduction {
         remembered: introduction.remembered.into_iter().map(remembered_message).collect(),
         consensus: introduction.consensus.map(cluster_bytes).unwrap_or_default().into(),
         goes_on: introduction.goes_on,
+        restored_from: introduction.restored_from.map(backup_message),
+    }
+}
+
+fn backup_message(backup: Backup) -> proto::Backup {
+    proto::Backup {
+        name: backup.name,
+        made_unix_ms: backup.made_unix_ms,
+        id: backup.id.unwrap_or_default(),
+    }
+}
+
+fn backup_from_message(message: proto::Backup) -> Backup {
+    Backup {
+        name: message.name,
+        made_unix_ms: message.made_unix_ms,
+        id: Some(message.id).filter(|id| !id.is_empty()),
     }
 }
 
@@ -102,6 +120,7 @@ pub(super) fn introduction_of(message: proto::Introduction) -> Result<Introducti
         remembered: message.remembered.iter().map(remembered_of).collect::<Result<_, _>>()?,
         consensus: cluster_of(&message.consensus)?,
         goes_on: message.goes_on,
+        restored_from: message.restored_from.map(backup_from_message),
     })
 }
 
@@ -263,9 +282,11 @@ mod tests {
             }],
             consensus: Some(ClusterId(6)),
             goes_on: true,
+            restored_from: Some(crate::cluster::testing::backup("monday", Some("1"))),
         };
         assert_eq!(introduction_of(introduction(sent.clone())), Ok(sent.clone()));
         sent.cluster = Some(ClusterId(0));
+        sent.restored_from = Some(crate::cluster::testing::backup("monday", None));
         assert_eq!(introduction_of(introduction(sent.clone())), Ok(sent));
         let report = Report {
             damaged: 6,

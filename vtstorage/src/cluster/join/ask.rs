@@ -21,6 +21,11 @@ pub(super) struct Answers {
 }
 
 impl Answers {
+    /// How many peers did not answer.
+    pub(super) fn silent_peers(&self) -> usize {
+        self.silent.len()
+    }
+
     /// What is to be appended to the reason why a node waits.
     pub(super) fn who_is_silent(&self) -> String {
         match self.silent.as_slice() {

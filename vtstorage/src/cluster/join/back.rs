@@ -76,8 +76,9 @@ async fn come_back(core: &Core, search: &Search) {
             sleep(ROUND).await;
             continue;
         }
+        let own = core.introduction();
         for (addr, answer) in asked.answers {
-            if answer.cluster == Some(cluster) && answer.member.id != core.id() {
+            if own.shares_cluster_with(&answer) && answer.member.id != core.id() {
                 let joining = timeout(JOINING, core.whereabouts.directly(&addr).join(core.as_member())).await;
                 if let Ok(Ok(_)) = joining {
                     tracing::info!(%cluster, by = addr, "this node is a member of its cluster again");

@@ -96,6 +96,7 @@ mod tests {
             remembered: Vec::new(),
             consensus: None,
             goes_on: false,
+            restored_from: None,
         }
     }
 

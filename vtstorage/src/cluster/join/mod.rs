@@ -3,6 +3,7 @@
 mod ask;
 mod back;
 mod decide;
+mod mixed_backups;
 mod names;
 
 use super::core::Core;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 pub(super) use back::stay_member;
+pub(super) use mixed_backups::reject_mixed_backups;
 pub use names::{Names, SystemNames};
 
 /// Between rounds of asking.
@@ -191,14 +193,18 @@ fn init(core: &Core, cluster: ClusterId, members: Vec<NewMember>) -> Command {
 
 /// Members of this node's cluster that do not answer where the state has them are called where they did.
 fn find_members(core: &Core, asked: &Answers) {
-    let (Some(own), Some(state)) = (core.identity.cluster(), core.state()) else {
+    let own = core.introduction();
+    let Some(state) = core.state().filter(|_| own.cluster.is_some()) else {
         return;
     };
     let is_there = |member: &Member| {
         let there = asked.answers.get(&member.addr);
         there.is_some_and(|answer| answer.member.id == member.id)
     };
-    let answers = asked.answers.iter().filter(|(_, answer)| answer.cluster == Some(own));
+    let answers = asked
+        .answers
+        .iter()
+        .filter(|(_, answer)| own.shares_cluster_with(answer));
     for (addr, answer) in answers {
         // A name stays right when the address behind it changes: nobody is called by another one without need.
         let member = state.member(answer.member.id).filter(|member| !is_there(member));
@@ -253,6 +259,10 @@ pub(super) async fn foreign_peer(core: &Core, search: &Search) -> Option<(String
     loop {
         let mut others = ask_around(core, search).await.answers;
         others.retain(|_, answer| answer.member.id != core.id());
+        if core.identity.restored_from().is_some() {
+            // `reject_mixed_backups` decides between restored nodes.
+            others.retain(|_, answer| answer.restored_from.is_none() || answer.cluster == Some(own));
+        }
         let clusters: Vec<_> = others
             .into_iter()
             .filter_map(|(addr, answer)| Some((addr, answer.cluster?)))

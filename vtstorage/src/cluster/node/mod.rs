@@ -365,7 +365,11 @@ impl ClusterNode {
 
 /// Comes into a cluster, and makes sure that the peers belong to the same one as the node's data.
 async fn come_in(core: Arc<Core>, search: Search) {
-    tokio::join!(compare_with_peers(&core, &search), find_cluster(&core, &search));
+    tokio::join!(
+        compare_with_peers(&core, &search),
+        join::reject_mixed_backups(&core, &search),
+        find_cluster(&core, &search)
+    );
 }
 
 /// Fails the node when the data that it was started with is another cluster's.

@@ -6,6 +6,7 @@ use common::cluster::{ClusterId, Command, Incarnation, Level, NewMember, NodeId,
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::backup::Backup;
 use super::raft::Reply;
 use super::witnesses::Remembered;
 
@@ -27,6 +28,16 @@ pub struct Introduction {
     pub consensus: Option<ClusterId>,
     /// Most of the voters follow its leader, and have done so for a while
     pub goes_on: bool,
+    /// `None` if it was not restored from a backup, and from earlier releases
+    pub restored_from: Option<Backup>,
+}
+
+impl Introduction {
+    /// True if both nodes belong to one cluster. Two backups without a backup id can lead to the same cluster id.
+    pub(super) fn shares_cluster_with(&self, other: &Self) -> bool {
+        let backups = self.restored_from.as_ref().zip(other.restored_from.as_ref());
+        self.cluster == other.cluster && backups.is_none_or(|(own, other)| own.matches(other))
+    }
 }
 
 /// Which message of the consensus a body is.

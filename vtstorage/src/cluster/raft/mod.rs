@@ -23,7 +23,7 @@ pub use consensus::{ConsensusConfig, ConsensusError, ConsensusView};
 pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
 pub(crate) use recall::{put_next_vote, put_recalled};
 pub use reply::Reply;
-pub(crate) use restore::put_cluster;
+pub(crate) use restore::put_restored;
 #[cfg(test)]
 pub(crate) use state_records::record_of;
 pub(crate) use state_records::state_of;

@@ -9,6 +9,7 @@ mod marks;
 mod moved;
 mod net;
 mod put_back;
+mod restored;
 mod scenarios;
 mod seats;
 mod settings;

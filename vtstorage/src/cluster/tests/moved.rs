@@ -1,31 +1,10 @@
 //! Clusters whose nodes are all somewhere else than before: moved, or restored from a backup.
 
-use super::seats::{Cluster, Kind, until, until_state};
+use super::restored::{monday, restore, snapshots};
+use super::seats::{Cluster, Kind, until_state};
 use super::settings;
-use crate::cluster::disk::{Family, MetaDisk as _};
 use crate::cluster::enter_restored;
 use common::cluster::ClusterState;
-use std::sync::Arc;
-
-/// Seats at other addresses in the same network, with a copy of what the nodes of `old` have on disk, all after the same command.
-async fn restored(old: &Cluster) -> Cluster {
-    let mut cluster = Cluster::new(Kind::Memory, old.seats.len(), old.seats.len());
-    cluster.net = old.net.clone();
-    // Else most nodes might elect a leader that lacks entries which another node has applied. This is stricter than `vtctl`, which
-    // compares only the `version` of snapshots: an election or a change of voters between two of them goes unnoticed there.
-    until("copies of one state", async || {
-        for (seat, backup) in cluster.seats.iter_mut().zip(&old.seats) {
-            seat.disk = Arc::new(backup.disk.copy());
-        }
-        let state = |at: usize| cluster.seats[at].disk.load(Family::State).unwrap();
-        (1..old.seats.len()).all(|at| state(at) == state(0))
-    })
-    .await;
-    for seat in &cluster.seats {
-        enter_restored(&*seat.disk, "monday").await.unwrap();
-    }
-    cluster
-}
 
 async fn start_all(cluster: &mut Cluster) {
     for at in 0..cluster.seats.len() {
@@ -43,7 +22,7 @@ async fn restored_nodes_find_each_other_elsewhere_and_leave_the_living_cluster_a
     let old = Cluster::of(Kind::Memory, 3).await;
     old.until_voters(3).await;
     old.until_in_sync().await;
-    let mut new = restored(&old).await;
+    let mut new = restore(&old, [monday(), monday(), monday()]).await;
     new.start(0).await;
     assert_eq!(
         new.node(0).consensus().leader,
@@ -81,9 +60,11 @@ async fn restored_nodes_find_each_other_elsewhere_and_leave_the_living_cluster_a
 async fn restored_nodes_find_each_other_where_they_were_without_being_told() {
     let mut cluster = Cluster::of(Kind::Memory, 3).await;
     cluster.until_voters(3).await;
-    for at in 0..3 {
+    let snapshots = snapshots(&cluster).await;
+    for (at, snapshot) in snapshots.into_iter().enumerate() {
         cluster.kill(at).await;
-        enter_restored(&*cluster.seats[at].disk, "monday").await.unwrap();
+        enter_restored(&*snapshot, &monday()).await.unwrap();
+        cluster.seats[at].disk = snapshot;
     }
     cluster.forget_peers();
     start_all(&mut cluster).await;

@@ -55,7 +55,7 @@ pub use control::retention::KEEPS_ALL;
 pub use disk::catalogue::{Catalogue, Seen, SpanName};
 pub use disk::damage_record::Damaged;
 pub use engine::{Engine, Surplus};
-pub use hints::{Hint, HintStore};
+pub use hints::{Hint, HintPin, HintStore};
 pub use memory::view::{HeadBatch, PartitionView, View};
 pub use policy::editions::Sight;
 pub use policy::limits::WaitingLimit;

@@ -1,12 +1,15 @@
 //! A node's snapshots: made, listed, deleted.
 
-use super::name::NoSnapshotName;
-use super::{DATA, META, Record, SnapshotName};
-use crate::cluster::ClusterNode;
+use super::name::{InvalidBackupId, NoSnapshotName};
+use super::prepared::{PREPARED_FOR, PreparedBackup};
+use super::{BackupId, DATA, META, Record, SnapshotName};
 use crate::cluster::disk::RocksDisk;
+use crate::cluster::{ClusterNode, metadata};
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
 use common::time::UnixNanos;
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,6 +26,14 @@ const ATTEMPTS: usize = 5;
 pub enum SnapshotError {
     #[error(transparent)]
     Name(#[from] NoSnapshotName),
+    #[error(transparent)]
+    BackupId(#[from] InvalidBackupId),
+    #[error(
+        "snapshot {0} was not prepared with this backup_id in the last {seconds} seconds: call /internal/snapshot/prepare on all \
+         members first",
+        seconds = PREPARED_FOR.as_secs()
+    )]
+    NotPrepared(SnapshotName),
     #[error("there is a snapshot {0} already")]
     Exists(SnapshotName),
     #[error("there is no snapshot {0}")]
@@ -49,6 +60,7 @@ pub struct Snapshots {
     folder: PathBuf,
     /// One change at a time
     changing: tokio::sync::Mutex<()>,
+    prepared: Mutex<HashMap<SnapshotName, PreparedBackup>>,
 }
 
 impl Snapshots {
@@ -64,6 +76,7 @@ impl Snapshots {
             of_cluster,
             folder,
             changing: tokio::sync::Mutex::default(),
+            prepared: Mutex::default(),
         }
     }
 
@@ -72,8 +85,29 @@ impl Snapshots {
     /// # Errors
     /// When there is one of this name, or it cannot be made.
     pub async fn create(&self, name: Option<SnapshotName>) -> Result<Record, SnapshotError> {
-        let _changing = self.changing.lock().await;
         let name = name.unwrap_or_else(|| SnapshotName::of_time(UnixNanos::now()));
+        self.make(name, None).await
+    }
+
+    /// Announces the snapshot of a backup. All members must be prepared before the first one makes its snapshot.
+    pub fn prepare(&self, name: SnapshotName, id: BackupId) {
+        let mut prepared = self.prepared.lock();
+        prepared.retain(|_, backup| !backup.is_expired());
+        prepared.insert(name, PreparedBackup::new(id, self.engine.pin_hints()));
+    }
+
+    /// As [`Self::create`], for a backup that was prepared.
+    ///
+    /// # Errors
+    /// Also when it was not prepared, or too long ago.
+    pub async fn create_prepared(&self, name: SnapshotName, id: BackupId) -> Result<Record, SnapshotError> {
+        self.make(name, Some(id)).await
+    }
+
+    async fn make(&self, name: SnapshotName, id: Option<BackupId>) -> Result<Record, SnapshotError> {
+        // Hint delivery resumes when this is dropped, whatever the outcome.
+        let prepared = self.prepared.lock().remove(&name);
+        let _changing = self.changing.lock().await;
         let path = self.folder.join(name.as_str());
         let unfinished = Unfinished(self.folder.join(MAKING));
         let making = unfinished.0.clone();
@@ -82,21 +116,40 @@ impl Snapshots {
             if blocking(move || begin(&clear, &taken)).await? {
                 return Err(SnapshotError::Exists(name));
             }
-            let before = self.record(&name);
-            self.engine.checkpoint(making.join(DATA)).await?;
-            if let Some(of_cluster) = &self.of_cluster {
-                let (disk, meta) = (of_cluster.disk.clone(), making.join(META));
-                blocking(move || disk.checkpoint(&meta)).await?;
+            let mut record = self.record(&name);
+            let version = self.checkpoint(&making).await?;
+            if let Some(id) = &id {
+                // After the checkpoint: the pin must have lasted until then.
+                if !prepared.as_ref().is_some_and(|prepared| prepared.covers(id)) {
+                    return Err(SnapshotError::NotPrepared(name));
+                }
+                record.backup_id = Some(id.to_string());
             }
             // Data under one placement with metadata of another would not fit.
-            if self.record(&name).version == before.version {
-                let record = before.clone();
-                blocking(move || finish(&before, &making, &path)).await?;
-                tracing::info!(%name, "made a snapshot");
+            if version == record.version {
+                let written = record.clone();
+                blocking(move || finish(&written, &making, &path)).await?;
+                tracing::info!(%name, backup_id = record.backup_id, "made a snapshot");
                 return Ok(record);
             }
         }
         Err(SnapshotError::Unsettled)
+    }
+
+    /// Links the data, and then the metadata, into a directory. Returns the version of the cluster state in that copy, which
+    /// may be durable a moment before the node shows it.
+    async fn checkpoint(&self, into: &Path) -> Result<Option<u64>, SnapshotError> {
+        self.engine.checkpoint(into.join(DATA)).await?;
+        let Some(of_cluster) = &self.of_cluster else {
+            return Ok(None);
+        };
+        let disk = of_cluster.disk.clone();
+        let meta = into.join(META);
+        let version = blocking(move || {
+            disk.checkpoint(&meta)?;
+            metadata::state_version(&meta)
+        });
+        Ok(version.await?)
     }
 
     /// All of them, by name.
@@ -221,5 +274,55 @@ mod tests {
         snapshots.create(Some("monday".parse().unwrap())).await.unwrap();
         assert!(folder.join("monday").join(DATA).exists());
         assert_eq!(left(), [false, false]);
+    }
+
+    fn monday() -> SnapshotName {
+        "monday".parse().unwrap()
+    }
+
+    fn id(text: &str) -> BackupId {
+        text.parse().unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_a_prepared_snapshot_gets_a_backup_id() {
+        let root = tempfile::tempdir().unwrap();
+        let snapshots = Snapshots::new(root.path(), open(root.path(), &[]), None);
+        let is_unprepared = |made| matches!(made, Err(SnapshotError::NotPrepared(_)));
+        assert!(is_unprepared(snapshots.create_prepared(monday(), id("a")).await));
+        snapshots.prepare(monday(), id("b"));
+        assert!(is_unprepared(snapshots.create_prepared(monday(), id("a")).await));
+        snapshots.prepare(monday(), id("a"));
+        tokio::time::pause();
+        tokio::time::advance(PREPARED_FOR).await;
+        tokio::time::resume();
+        assert!(is_unprepared(snapshots.create_prepared(monday(), id("a")).await));
+        assert_eq!(snapshots.list().await.unwrap(), []);
+
+        snapshots.prepare(monday(), id("a"));
+        let record = snapshots.create_prepared(monday(), id("a")).await.unwrap();
+        assert_eq!(record.backup_id.as_deref(), Some("a"));
+        assert_eq!(snapshots.list().await.unwrap(), [record]);
+    }
+
+    #[tokio::test]
+    async fn hints_are_not_deleted_until_the_snapshot_is_made_or_the_preparation_expires() {
+        let root = tempfile::tempdir().unwrap();
+        let engine = open(root.path(), &[]);
+        let hints = engine.hints(u64::MAX);
+        let snapshots = Snapshots::new(root.path(), engine, None);
+        let remove = || hints.remove(common::cluster::NodeId(1), Vec::new());
+
+        snapshots.prepare(monday(), id("a"));
+        tokio::time::pause();
+        let prepared_at = tokio::time::Instant::now();
+        remove().await.unwrap();
+        assert!(prepared_at.elapsed() >= PREPARED_FOR / 2);
+
+        snapshots.prepare(monday(), id("a"));
+        let prepared_at = tokio::time::Instant::now();
+        snapshots.create_prepared(monday(), id("a")).await.unwrap();
+        remove().await.unwrap();
+        assert!(prepared_at.elapsed() < PREPARED_FOR / 2);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <storageDataPath>/snapshots/<name>/
-//!   snapshot.json   when it was made, and of which cluster
+//!   snapshot.json   when it was made, of which cluster, and for which backup
 //!   data/           as the node's own, by hard links
 //!   meta/           the same, of a node of a cluster
 //! ```
@@ -12,13 +12,14 @@
 mod config;
 mod keep;
 mod name;
+mod prepared;
 mod record;
 mod restore;
 mod router;
 
 pub use config::SnapshotConfig;
 pub use keep::{ClusterPart, SnapshotError, Snapshots};
-pub use name::SnapshotName;
+pub use name::{BackupId, SnapshotName};
 pub use record::Record;
 pub use restore::{Kind, restore};
 pub use router::snapshot_router;

@@ -1,4 +1,4 @@
-//! What snapshots are called.
+//! Snapshot names and backup ids.
 
 use common::time::UnixNanos;
 use std::fmt;
@@ -30,12 +30,40 @@ impl FromStr for SnapshotName {
     type Err = NoSnapshotName;
 
     fn from_str(text: &str) -> Result<Self, NoSnapshotName> {
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-        match (1..=LONGEST).contains(&text.len()) && text.bytes().all(fits) {
-            true => Ok(Self(text.to_owned())),
-            false => Err(NoSnapshotName(text.chars().take(2 * LONGEST).collect())),
+        if !is_identifier(text) {
+            return Err(NoSnapshotName(text.chars().take(2 * LONGEST).collect()));
         }
+        Ok(Self(text.to_owned()))
     }
+}
+
+/// The id that all snapshots of one backup share. The caller draws it at random.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BackupId(String);
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("backup_id must have 1 to {LONGEST} letters, digits, '-' and '_'")]
+pub struct InvalidBackupId;
+
+impl FromStr for BackupId {
+    type Err = InvalidBackupId;
+
+    fn from_str(text: &str) -> Result<Self, InvalidBackupId> {
+        is_identifier(text)
+            .then(|| Self(text.to_owned()))
+            .ok_or(InvalidBackupId)
+    }
+}
+
+impl fmt::Display for BackupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+fn is_identifier(text: &str) -> bool {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    (1..=LONGEST).contains(&text.len()) && text.bytes().all(fits)
 }
 
 impl fmt::Display for SnapshotName {

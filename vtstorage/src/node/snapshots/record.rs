@@ -20,6 +20,10 @@ pub struct Record {
     pub node: Option<String>,
     /// Version of the cluster's state. Equal in all snapshots of a backup, they fit together
     pub version: Option<u64>,
+    /// Shared by all snapshots of one backup. It also certifies that the node kept its delivered hints from before the first of
+    /// these snapshots until this one
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_id: Option<String>,
 }
 
 impl Record {
@@ -31,6 +35,7 @@ impl Record {
             cluster: None,
             node: None,
             version: None,
+            backup_id: None,
         }
     }
 
@@ -67,7 +72,15 @@ mod tests {
             version: Some(9),
             ..alone.clone()
         };
-        for (name, record) in [("snapshot", alone), ("snapshot of a member", member)] {
+        let with_id = Record {
+            backup_id: Some("c0ffee".into()),
+            ..member.clone()
+        };
+        for (name, record) in [
+            ("snapshot", alone),
+            ("snapshot of a member", member),
+            ("snapshot with a backup id", with_id),
+        ] {
             let directory = tempfile::tempdir().unwrap();
             record.write(directory.path()).unwrap();
             let text = std::fs::read_to_string(directory.path().join(RECORD)).unwrap();

@@ -2,7 +2,7 @@
 
 use super::{DATA, META, RECORD, Record};
 use crate::cluster::disk::RocksDisk;
-use crate::cluster::enter_restored;
+use crate::cluster::{Backup, enter_restored};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -45,8 +45,13 @@ pub async fn restore(path: &Path, from: &Path, kind: Kind) -> io::Result<()> {
     tokio::task::spawn_blocking(move || fetch(&source, &target)).await??;
     if record.cluster.is_some() {
         let disk = RocksDisk::open(&restoring.join(META))?;
-        let (old, new) = enter_restored(&disk, &record.name).await?;
-        tracing::info!(%old, %new, "the restored node belongs to a new cluster, not to that of the backup");
+        let backup = Backup {
+            name: record.name.clone(),
+            made_unix_ms: record.made_unix_ms,
+            id: record.backup_id.clone(),
+        };
+        let (old, new) = enter_restored(&disk, &backup).await?;
+        tracing::info!(%old, %new, %backup, "the restored node belongs to a new cluster, not to that of the backup");
     }
     let path = path.to_owned();
     tokio::task::spawn_blocking(move || move_in(&restoring, &path)).await??;

@@ -17,6 +17,8 @@ pub(crate) struct Hints {
     pub(crate) ledger: Mutex<HintLedger>,
     /// Counts the hints that came
     pub(crate) stored: watch::Sender<u64>,
+    /// Each receiver keeps hints from being deleted
+    pub(crate) pins: watch::Sender<()>,
     /// Bytes of deleted hints that may still take space
     pub(crate) dead: AtomicU64,
     /// Held while hints are deleted, and while one is written anew
@@ -38,6 +40,7 @@ impl Hints {
         Ok(Self {
             ledger: Mutex::new(ledger),
             stored: watch::Sender::new(0),
+            pins: watch::Sender::new(()),
             dead: AtomicU64::default(),
             replacing: Mutex::default(),
             unreadable: Mutex::default(),

@@ -5,7 +5,7 @@ use crate::engine::batch::SpanBatch;
 use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
-use crate::engine::store::hints::HintStore;
+use crate::engine::store::hints::{HintPin, HintStore};
 use crate::engine::store::upkeep::discard::rows_within;
 use common::cluster::{Bin, Extent, ListedTenants, Placement, ReplicaWrite};
 use common::contract::WriteError;
@@ -41,6 +41,11 @@ impl Engine {
     /// The writes that are kept for other nodes; together they may take `max_bytes`.
     pub fn hints(&self, max_bytes: u64) -> HintStore {
         HintStore::new(self.inner.clone(), max_bytes)
+    }
+
+    /// Keeps delivered hints on the disk until the result is dropped.
+    pub fn pin_hints(&self) -> HintPin {
+        self.inner.pin_hints()
     }
 
     /// The spans of a write.

@@ -37,6 +37,12 @@ pub struct Hint {
     pub write: ReplicaWrite,
 }
 
+/// While one exists, no hint is deleted that was delivered after it was taken.
+#[derive(Debug)]
+pub struct HintPin {
+    _pin: watch::Receiver<()>,
+}
+
 /// The hints of an engine. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct HintStore {
@@ -113,14 +119,22 @@ impl HintStore {
         blocking(move || inner.read_hints(target, after, max_bytes)).await
     }
 
-    /// Deletes hints that their target has.
+    /// Deletes hints that their target has. Waits while there is a [`HintPin`].
     pub async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError> {
+        // A pin that is taken right after this does no harm: these hints were delivered before it.
+        self.inner.hints.pins.closed().await;
         let inner = self.inner.clone();
         blocking(move || inner.delete_hints(target, &numbers)).await
     }
 }
 
 impl StoreInner {
+    pub(crate) fn pin_hints(&self) -> HintPin {
+        HintPin {
+            _pin: self.hints.pins.subscribe(),
+        }
+    }
+
     /// Gives a ticket to wait for the sync.
     fn put_hint(&self, target: NodeId, number: u64, entry: Entry, write: &ReplicaWrite) -> Result<u64, StorageError> {
         self.ensure_open()?;
