@@ -6,7 +6,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use common::access::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OperatorToken};
+use common::access::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OperatorToken};
 use common::ids::TenantId;
 use common::rpc::{SecretConfig, SecretError};
 use common::tls::{CallerTlsConfig, ClientTls, TlsError};
@@ -88,6 +88,8 @@ struct Asked<'a> {
     method: Method,
     body: &'a str,
     authorization: Option<HeaderValue>,
+    /// The request is signed and sent again if the node answers with a challenge
+    is_handshake: bool,
     tenant: Option<TenantId>,
 }
 
@@ -260,11 +262,14 @@ impl Caller {
             method: method.clone(),
             body,
             authorization,
+            is_handshake: false,
             tenant: self.tenant.get().copied(),
         };
-        let (mut refused, wanted) = self
-            .exchange(target, asked(self.authorization.clone()), was_sent)
-            .await?;
+        let first = Asked {
+            is_handshake: self.authorization.is_none(),
+            ..asked(self.authorization.clone())
+        };
+        let (mut refused, wanted) = self.exchange(target, first, was_sent).await?;
         let Some(Wanted { file, challenge }) = wanted else {
             if refused.status == 401 && self.has_space_behind {
                 refused.hint = Some("the password in the file ends with a space".to_owned());
@@ -275,6 +280,13 @@ impl Caller {
         was_sent.store(false, Ordering::Relaxed);
         let found = OperatorToken::in_file(&file);
         let known = self.tokens.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if found.is_err() && known.is_empty() && self.authorization.is_none() {
+            // There is no token to sign with. The node does not record a handshake, but it must record this refusal.
+            let (answered, wanted) = self.exchange(target, asked(None), was_sent).await?;
+            if wanted.is_none() {
+                return Ok(answered);
+            }
+        }
         for token in found.as_ref().ok().into_iter().chain(&known) {
             let signed = token.authorization(&challenge, &method, &target.path, body.as_bytes());
             let (answered, wanted) = self.exchange(target, asked(Some(signed.try_into()?)), was_sent).await?;
@@ -330,6 +342,9 @@ fn request(target: &Target, asked: Asked<'_>, uri: &str) -> Result<Request<Full<
     if let Some(tenant) = asked.tenant {
         headers.insert("accountid", tenant.account().into());
         headers.insert("projectid", tenant.project().into());
+    }
+    if asked.is_handshake {
+        headers.insert(OPERATOR_HANDSHAKE, HeaderValue::from_static("1"));
     }
     if let Some(authorization) = asked.authorization {
         headers.insert(AUTHORIZATION, authorization);

@@ -29,7 +29,7 @@ pub(crate) use cross_site::refuse_cross_site;
 pub use gate::Gate;
 pub use hosts::{HostName, HostNameError, Hosts};
 pub use needs::{Need, Needs, Right};
-pub use operator::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OperatorToken};
+pub use operator::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OperatorToken};
 pub use orders::Orders;
 pub use providers::{ProviderError, Redirect, SignedIn};
 pub use user::{UserName, Visitor};

@@ -24,6 +24,9 @@ pub(super) const OPERATOR_SCHEME: &str = "Operator";
 pub const OPERATOR_FILE: &str = "vt-operator-file";
 /// The header of a refusal with what has to be in the next order's signature.
 pub const OPERATOR_CHALLENGE: &str = "vt-operator-challenge";
+/// The header by which a client asks for the challenge. If the request has no credentials, its 401 is the first half of a
+/// handshake, and is not recorded as a refusal. Earlier releases ignore the header.
+pub const OPERATOR_HANDSHAKE: &str = "vt-operator-handshake";
 
 /// A token. It is never shown.
 #[derive(Clone)]

@@ -4,7 +4,7 @@
 
 use super::cluster_secrets::ClusterSecrets;
 use super::needs::Need;
-use super::operator::{OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_SCHEME, OperatorToken, file_in};
+use super::operator::{OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OPERATOR_SCHEME, OperatorToken, file_in};
 use super::refusal::Refusal;
 use crate::audit::Trail;
 use axum::body::{Body, to_bytes};
@@ -126,12 +126,19 @@ impl Orders {
             metrics::counter!("vt_orders_without_token_total").increment(1);
             return Ok(request);
         }
-        trail.refused("an order without the operator's token");
+        if is_handshake(request.headers()) {
+            trail.challenged();
+        } else {
+            trail.refused("an order without the operator's token");
+            metrics::counter!("vt_requests_refused_total", "reason" => "no operator").increment(1);
+            let path = request.uri().path();
+            tracing::warn!(path, "an order without the operator's token was refused");
+        }
         let orders = self.clone();
         // The file may have been deleted, and whoever is refused looks for it now.
         let kept = tokio::task::spawn_blocking(move || orders.keep_file());
         drop(kept.await);
-        Err(Box::new(self.refusal(request.headers(), request.uri().path())))
+        Err(Box::new(self.refusal(request.headers())))
     }
 
     fn shows_token(&self, headers: &HeaderMap) -> bool {
@@ -164,9 +171,7 @@ impl Orders {
     }
 
     /// Says where the token is.
-    fn refusal(&self, headers: &HeaderMap, path: &str) -> Response {
-        metrics::counter!("vt_requests_refused_total", "reason" => "no operator").increment(1);
-        tracing::warn!(path, "an order without the operator's token was refused");
+    fn refusal(&self, headers: &HeaderMap) -> Response {
         let mut response = Refusal::NoOperator(self.file.display().to_string()).answer(headers);
         let answer = response.headers_mut();
         answer.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"operator\""));
@@ -188,6 +193,11 @@ async fn keep(orders: Weak<Orders>) {
         drop(tokio::task::spawn_blocking(move || orders.keep_file()).await);
         tokio::time::sleep(LOOK).await;
     }
+}
+
+/// A request with credentials is never a handshake: the header must not hide attempts to guess the token.
+fn is_handshake(headers: &HeaderMap) -> bool {
+    headers.contains_key(OPERATOR_HANDSHAKE) && !headers.contains_key(AUTHORIZATION)
 }
 
 /// What follows the scheme in the header, if there is one such header.

@@ -85,6 +85,14 @@ impl Trail {
         self.happened(Action::Refused, Outcome::Failure, Some(reason));
     }
 
+    /// The request only fetches a challenge, so its status 401 is not logged as a refusal.
+    pub(crate) fn challenged(&self) {
+        self.note(|notes| {
+            notes.action = None;
+            notes.outcome = Some(Outcome::Success);
+        });
+    }
+
     /// The request is an order that was let through to its route. It is logged even if its client leaves before the answer.
     pub(crate) fn order(&self, name: String) {
         self.note(|notes| notes.action = Some(Action::Order(name)));

@@ -177,9 +177,7 @@ fn all_programs_of_a_cluster_name_the_operator() {
     let addr = cluster.storage[0].http_addr().to_string();
     let changed = vtctl(&["settings", "retention=30d", "--yes", "--addr", &addr], &[]);
     assert!(changed.status.success(), "{changed:?}");
-    let mut orders = log.news();
-    orders.retain(|line| line["event"]["action"] != "refused");
-    let [order] = <[Value; 1]>::try_from(orders).unwrap();
+    let [order] = <[Value; 1]>::try_from(log.news()).unwrap();
     assert_eq!(order["event"]["action"], "cluster-settings");
     assert_eq!(order["user"]["name"], "operator");
     assert_eq!(order["process"]["name"], "vtstorage");

@@ -248,3 +248,28 @@ fn scripts_without_the_token_work_for_as_long_as_an_operator_lets_them() {
     assert_eq!(node.post(create, "text/plain", b"").0, 200);
     assert_eq!(node.metric("vt_orders_without_token_total"), Some(1.0));
 }
+
+#[test]
+fn the_handshake_of_vtctl_is_no_refusal_but_a_wrong_token_is() {
+    let node = Server::new();
+    let refusals = || {
+        node.metric(r#"vt_requests_refused_total{reason="no operator"}"#)
+            .unwrap_or(0.0)
+    };
+    let made = vtctl(
+        &["snapshot", "create", "monday", "--addr", &node.http_addr().to_string()],
+        &[],
+    );
+    assert!(made.status.success(), "{made:?}");
+    assert_eq!(refusals(), 0.0);
+    assert!(!node.log().contains("was refused"), "{}", node.log());
+
+    let delete = "/internal/snapshot/delete?name=monday";
+    let handshake = ("vt-operator-handshake", "1");
+    assert_eq!(node.with_headers(&[handshake]).post(delete, "text/plain", b"").0, 401);
+    assert_eq!(refusals(), 0.0);
+    let with_wrong_token = node.with_headers(&[handshake, ("Authorization", "Bearer wrong")]);
+    assert_eq!(with_wrong_token.post(delete, "text/plain", b"").0, 401);
+    assert_eq!(node.post(delete, "text/plain", b"").0, 401);
+    assert_eq!(refusals(), 2.0);
+}
