@@ -25,8 +25,8 @@ pub struct RequestId(pub u128);
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// Stored rows with this bit are of the thinned edition of their day. What keeps epochs apart, as blocks, merges and the search for
-    /// repeats do, so keeps editions apart; and what goes by the placement takes both along.
+    /// Stored rows with this bit are of the thinned edition of their day. Blocks, merges and the search for repeats
+    /// thus keep editions apart; and what goes by the placement takes both along.
     const THINNED: u32 = 1 << 31;
 
     /// That of the thinned edition of what was written under this one.

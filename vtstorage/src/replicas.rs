@@ -61,7 +61,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// The epochs that anything is stored under.
     fn epochs(&self) -> BTreeSet<Epoch>;
 
-    /// Goes by the closed and thinned days of a state from now on, unless it knows a later one.
+    /// Goes by the placement and the closed and thinned days of a state from now on, unless it knows a later one.
     fn follow(&self, _state: &ClusterState) {}
 
     /// How full the store is, where that means something.
@@ -82,6 +82,7 @@ pub trait ReplicaStore: Send + Sync + 'static {
 impl ReplicaStore for Engine {
     fn follow(&self, state: &ClusterState) {
         self.follow_keeping(state.version, &state.keeping);
+        self.follow_placement(state);
     }
 
     fn figures(&self) -> Option<StoreFigures> {

@@ -6,7 +6,7 @@
 //!
 //! 1. `commit`: who changes which blocks and partitions there are, on the disk and for queries. It is held while chunks are
 //!    written, which can take seconds. Never take it where a client waits: appends and queries do without it.
-//! 2. `merges`' state; or `own_bin` or `editions`' `writing`, which are held while something is written down.
+//! 2. `merges`' state; or `own_bin`, or the `writing` of `editions` or `epoch_groups`, which are held while something is written down.
 //! 3. `erasures`' own lock, then its doors, which appends share. Then the gate of `heads`: appends share it while they log, and sealing has it alone.
 //! 4. The entry of `heads`: who compares a batch with what is stored, which may read blocks, and who swaps rows for copies of them.
 //! 5. `heads`' state, `retired`, and all others: for a few steps in memory. Whoever holds one of these takes no other lock, and
@@ -21,6 +21,7 @@ use crate::engine::store::control::counters::Counters;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::control::day::StoreDay;
 use crate::engine::store::control::editions::EditionControl;
+use crate::engine::store::control::epoch_groups::EpochGroupControl;
 use crate::engine::store::control::erasures::Erasures;
 use crate::engine::store::control::expiry::ExpiryControl;
 use crate::engine::store::control::flushes::FlushControl;
@@ -73,6 +74,7 @@ pub(crate) struct StoreInner {
     pub(crate) heads: Heads,
     pub(crate) erasures: Erasures,
     pub(crate) editions: EditionControl,
+    pub(crate) epoch_groups: EpochGroupControl,
     pub(crate) hints: Hints,
     pub(crate) waiting_events: WaitingEvents,
     pub(crate) dedup: Arc<RequestDedup>,
@@ -161,6 +163,7 @@ impl StoreInner {
             waiting_events: WaitingEvents::default(),
             erasures: Erasures::default(),
             editions: EditionControl::default(),
+            epoch_groups: EpochGroupControl::default(),
             dedup: Arc::new(RequestDedup::new(config.storage_max_seen_requests)),
             packer: WalPacker::default(),
             unpacker: Unpacker::default(),

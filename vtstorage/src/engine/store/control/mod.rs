@@ -12,6 +12,7 @@ pub(super) mod counters;
 pub(super) mod damages;
 pub(super) mod day;
 pub(super) mod editions;
+pub(super) mod epoch_groups;
 pub(super) mod erasures;
 pub(super) mod expiry;
 pub(super) mod flushes;

@@ -75,6 +75,8 @@ pub(crate) const ORDERS: &[u8] = b"merasures";
 pub(crate) const KEEPING: &[u8] = b"mkeeping";
 /// Key of the days whose whole edition the store has begun to delete.
 pub(crate) const THINNED_FOR_GOOD: &[u8] = b"mthinned";
+/// The epochs across which repeated spans are joined, as JSON.
+pub(crate) const EPOCH_GROUPS: &[u8] = b"mepoch_groups";
 /// Keys that are never in an index, before and behind all that are.
 pub(crate) const AROUND_NAMES: [&[u8]; 2] = [b"a", b"z"];
 

@@ -51,6 +51,7 @@ fn open_directory(
     let chunks = Arc::new(ChunkStore::new(rocks.clone(), caches));
     let found = recovery::load(&rocks, &chunks, &damages, &config, &environment, opened.log).map_err(hopeless)?;
     let inner = StoreInner::new(config, environment, rocks, opened.marks, chunks, damages, found);
+    inner.recover_epoch_groups();
     let is_damaged = inner.replay().map_err(hopeless)?;
     let may_lack_spans = opened.is_lacking || is_damaged;
     inner.counters.log_losses.add(u64::from(may_lack_spans));

@@ -7,7 +7,7 @@ use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::hints::{HintPin, HintStore};
 use crate::engine::store::upkeep::discard::rows_within;
-use common::cluster::{Bin, Extent, ListedTenants, Placement, ReplicaWrite};
+use common::cluster::{Bin, ClusterState, Extent, ListedTenants, Placement, ReplicaWrite};
 use common::contract::WriteError;
 use common::ids::TenantId;
 use common::span::repeats::Sameness;
@@ -36,6 +36,11 @@ impl Engine {
         self.inner
             .write_replica(write, slots, &placement, Sameness::Identical)
             .await
+    }
+
+    /// Tells the store across which epochs it may join repeated spans. An older state than the last one does nothing.
+    pub fn follow_placement(&self, state: &ClusterState) {
+        self.inner.epoch_groups.follow(state);
     }
 
     /// The writes that are kept for other nodes; together they may take `max_bytes`.

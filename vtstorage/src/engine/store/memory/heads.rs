@@ -39,8 +39,8 @@ pub(crate) struct HeadLimits {
 pub(crate) struct Settled {
     /// Rows of the batch, of other batches, and of blocks
     pub(crate) superseded: Vec<(Arc<SupersededRows>, u32)>,
-    /// The spans that stand for several of these
-    pub(crate) joined: Option<HeadBatch>,
+    /// The spans that stand for several of these, in one batch per epoch
+    pub(crate) joined: Vec<HeadBatch>,
     /// What those take in the log
     pub(crate) wal_bytes: u64,
     /// How many records were of a span that had another one
@@ -192,7 +192,7 @@ impl Heads {
         let gate = self.gate.read();
         let mut recent = self.entry.lock();
         let settled = settle()?;
-        if settled.joined.is_none() {
+        if settled.joined.is_empty() {
             return Ok(Appended { sealed: false });
         }
         let pushed = self.show(&mut recent, None, 0, settled);
@@ -204,7 +204,7 @@ impl Heads {
 
     /// The gate and the entry are held.
     fn show(&self, recent: &mut RecentSpans, batch: Option<HeadBatch>, wal_bytes: u64, settled: Settled) -> Pushed {
-        if let Some(joined) = &settled.joined {
+        for joined in &settled.joined {
             // They are in a head now, however long ago their first records came.
             recent.add(&joined.batch);
         }
@@ -213,7 +213,7 @@ impl Heads {
         for (rows, row) in &settled.superseded {
             rows.add(revision, [*row]);
         }
-        let batches = [batch, settled.joined].into_iter().flatten();
+        let batches = batch.into_iter().chain(settled.joined);
         self.push(batches, wal_bytes + settled.wal_bytes, revision)
     }
 

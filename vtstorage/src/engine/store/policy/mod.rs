@@ -3,6 +3,7 @@
 pub(super) mod cache_budget;
 pub(super) mod disk_floor;
 pub(super) mod editions;
+pub(super) mod epoch_groups;
 pub(super) mod first_days;
 pub(super) mod limits;
 pub(super) mod merge_plan;

@@ -29,6 +29,18 @@ pub(crate) struct Found {
 }
 
 impl Found {
+    /// Keeps the records that `is_wanted` accepts, given their epoch.
+    pub(super) fn retain(&mut self, is_wanted: impl Fn(&Span, Epoch) -> bool) {
+        let all = std::mem::take(self);
+        for ((record, row), epoch) in all.records.into_iter().zip(all.rows).zip(all.epochs) {
+            if is_wanted(&record, epoch) {
+                self.records.push(record);
+                self.rows.push(row);
+                self.epochs.push(epoch);
+            }
+        }
+    }
+
     /// Adds rows of a source, which are the rows `read` of a batch.
     fn add(
         &mut self,

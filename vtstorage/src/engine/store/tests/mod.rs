@@ -12,6 +12,7 @@ mod long_texts;
 mod merges;
 mod partitions;
 mod repeats;
+mod repeats_across_epochs;
 mod replicas;
 mod tenants;
 mod world;

@@ -222,16 +222,13 @@ impl StoreInner {
     /// Logs joined spans before their records are superseded: a flush or a merge may drop these at once, and a replay could not join
     /// them again. Where the log fails, all records stay in sight; the batch is logged, and its sender must not be told otherwise.
     fn logged(&self, mut settled: Settled, doors: &Doors, now: UnixNanos) -> Settled {
-        match settled
-            .joined
-            .as_mut()
-            .map(|joined| self.put_joined(joined, doors, now))
-        {
-            None => {}
-            Some(Ok(bytes)) => settled.wal_bytes = bytes,
-            Some(Err(error)) => {
-                tracing::warn!(%error, "cannot store spans that came in parts as one; each part counts");
-                return Settled::default();
+        for joined in &mut settled.joined {
+            match self.put_joined(joined, doors, now) {
+                Ok(bytes) => settled.wal_bytes += bytes,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot store spans that came in parts as one; each part counts");
+                    return Settled::default();
+                }
             }
         }
         self.counters.repeated_spans.add(settled.repeats);

@@ -102,6 +102,7 @@ impl StoreInner {
             self.rocks.directory().allow_editions()?;
         }
         self.check_age(&taken.batch, now)?;
+        self.activate_epoch_groups()?;
         Ok(self.log_record(taken.batch, &taken.record, now, ticket, sameness)?)
     }
 

@@ -119,7 +119,7 @@ impl StoreInner {
         if !spans.is_empty() {
             let mut joined = HeadBatch::new(self.decode(tenant, epoch, protobuf(spans))?);
             settled.wal_bytes = self.put_joined(&mut joined, doors, (self.environment.now)())?;
-            settled.joined = Some(joined);
+            settled.joined.push(joined);
         }
         Ok(settled)
     }
