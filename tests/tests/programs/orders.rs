@@ -112,10 +112,14 @@ fn no_program_takes_orders_from_who_shows_nothing() {
         .fold(Options::default().flag(LOG_ROUTES), Options::flag)
         .start();
     let refused = try_all(&single);
-    let snapshots = ["/internal/snapshot/create", "/internal/snapshot/delete"];
+    let snapshots = [
+        "/internal/snapshot/prepare",
+        "/internal/snapshot/create",
+        "/internal/snapshot/delete",
+    ];
     let of_store = ["/internal/damage/accept", "/internal/queries/end"];
     assert!(
-        refused.is_superset(&own(&[snapshots, of_store].concat())),
+        refused.is_superset(&own(&[&snapshots[..], &of_store].concat())),
         "{refused:?}"
     );
 
@@ -243,4 +247,29 @@ fn scripts_without_the_token_work_for_as_long_as_an_operator_lets_them() {
     let create = "/internal/snapshot/create?name=monday";
     assert_eq!(node.post(create, "text/plain", b"").0, 200);
     assert_eq!(node.metric("vt_orders_without_token_total"), Some(1.0));
+}
+
+#[test]
+fn the_handshake_of_vtctl_is_no_refusal_but_a_wrong_token_is() {
+    let node = Server::new();
+    let refusals = || {
+        node.metric(r#"vt_requests_refused_total{reason="no operator"}"#)
+            .unwrap_or(0.0)
+    };
+    let made = vtctl(
+        &["snapshot", "create", "monday", "--addr", &node.http_addr().to_string()],
+        &[],
+    );
+    assert!(made.status.success(), "{made:?}");
+    assert_eq!(refusals(), 0.0);
+    assert!(!node.log().contains("was refused"), "{}", node.log());
+
+    let delete = "/internal/snapshot/delete?name=monday";
+    let handshake = ("vt-operator-handshake", "1");
+    assert_eq!(node.with_headers(&[handshake]).post(delete, "text/plain", b"").0, 401);
+    assert_eq!(refusals(), 0.0);
+    let with_wrong_token = node.with_headers(&[handshake, ("Authorization", "Bearer wrong")]);
+    assert_eq!(with_wrong_token.post(delete, "text/plain", b"").0, 401);
+    assert_eq!(node.post(delete, "text/plain", b"").0, 401);
+    assert_eq!(refusals(), 2.0);
 }
