@@ -5,6 +5,7 @@ use std::ffi::OsString;
 /// The first words of a command line in an earlier release, and what they are now.
 const RENAMED: &[(&str, &str)] = &[
     ("repair accept-loss", "discard-lost-spans"),
+    ("repair bucket", "bucket discard"),
     ("repair majority", "unsafe-force-recovery"),
     ("settings bin=empty", "discard-trash"),
 ];

@@ -145,24 +145,17 @@ pub(crate) enum Command {
     },
     /// Replace a node that is down for good
     ///
-    /// With a NODE that does not come back: the others make new copies of its spans now, and not only after
+    /// The other nodes make new copies of its spans now, and not only after
     /// --cluster.repairAfter. When `vtctl status` shows in_sync, run `vtctl remove NODE`.
     ///
     /// If only the network between nodes is cut, mend it and repair nothing. If several disks are lost, see
     /// `vtctl unsafe-force-recovery` and `vtctl discard-lost-spans`.
     ///
     /// Without --yes, only says what would happen.
-    #[command(
-        verbatim_doc_comment,
-        args_conflicts_with_subcommands = true,
-        subcommand_negates_reqs = true
-    )]
+    #[command(verbatim_doc_comment)]
     Repair {
         /// Address or id of the node that is away, as in `vtctl members`
-        #[arg(required = true)]
-        node: Option<String>,
-        #[command(subcommand)]
-        action: Option<RepairAction>,
+        node: String,
     },
     /// Force a new Raft quorum on one node after most voters have lost their disks. May lose data
     ///
@@ -309,21 +302,6 @@ pub(crate) enum TransferAction {
     Pause,
     /// Go on with the moves
     Resume,
-}
-
-#[derive(Subcommand, Debug)]
-pub(crate) enum RepairAction {
-    /// Get past objects of a day in the bucket that are missing or damaged
-    ///
-    /// Until then, queries that need them fail, and no erasure ends. A day that the disks still have is moved once more.
-    /// Of any other, the spans in these objects are given up. --addr names a storage node or a vtsingle.
-    ///
-    /// Without --yes, only says what would happen.
-    #[command(verbatim_doc_comment)]
-    Bucket {
-        /// As in the error, such as 2026-03-14
-        day: String,
-    },
 }
 
 #[derive(Subcommand, Debug)]

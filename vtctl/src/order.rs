@@ -1,7 +1,7 @@
 //! What a command comes to: a question, or an order with what it will do. Pure.
 
 use super::bucket::BucketAction;
-use super::commands::{Command, QueryAction, RepairAction, SnapshotAction, TransferAction};
+use super::commands::{Command, QueryAction, SnapshotAction, TransferAction};
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
@@ -103,7 +103,7 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Join { node } => at_once("/cluster/join", json!({ "node": node }).to_string()),
         Command::Drain { node } => drain(node),
         Command::Remove { node } => remove(node),
-        Command::Repair { node, action } => repair(action.as_ref(), node.as_deref().unwrap_or_default()),
+        Command::Repair { node } => repair(node),
         Command::Bucket { action: None } => Request::Question("/cluster/bucket"),
         Command::Bucket { action: Some(action) } => Request::Bucket(action.clone()),
         Command::UnsafeForceRecovery => with_yes("/cluster/repair", &json!({ "majority": true }), None),
@@ -170,19 +170,12 @@ fn discard_lost_spans() -> Request {
     )
 }
 
-/// `node` is given where there is no `action`.
-fn repair(action: Option<&RepairAction>, node: &str) -> Request {
-    let (body, in_general) = match action {
-        Some(RepairAction::Bucket { day }) => return with_yes("/cluster/bucket", &json!({ "repair": day }), None),
-        None => (
-            json!({ "node": node }),
-            Some(format!(
-                "The cluster will no longer wait for node {node}: the other nodes will make new copies of its spans at once, \
-                 not only after --cluster.repairAfter."
-            )),
-        ),
-    };
-    with_yes("/cluster/repair", &body, in_general)
+fn repair(node: &str) -> Request {
+    let in_general = format!(
+        "The cluster will no longer wait for node {node}: the other nodes will make new copies of its spans at once, \
+         not only after --cluster.repairAfter."
+    );
+    with_yes("/cluster/repair", &json!({ "node": node }), Some(in_general))
 }
 
 fn snapshot(action: &SnapshotAction, unnamed: &str) -> Request {
@@ -241,11 +234,6 @@ mod tests {
                 "reopen 2026-12-01",
                 "/cluster/reopen",
                 r#"{"from":"2026-12-01","until":null}"#,
-            ),
-            (
-                "repair bucket 2026-03-14",
-                "/cluster/bucket",
-                r#"{"repair":"2026-03-14"}"#,
             ),
             (
                 "settings replication_factor=3",

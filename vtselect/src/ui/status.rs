@@ -168,21 +168,24 @@ async fn reports(api: &UiApi) -> Vec<KeeperReport> {
     }
 }
 
-/// One warning for each distinct bucket error. Only admins get its text, which may name hosts and access keys.
+/// One warning for each distinct message about the bucket. Only admins get its text, which may name hosts and access keys.
 fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
     let mut nodes_by_message: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in reports {
         let Some(bucket) = node.report.as_ref().ok().and_then(|report| report.bucket.as_ref()) else {
             continue;
         };
-        let message = match &bucket.trouble {
-            None => continue,
-            Some(error) if is_admin => format!("bucket {}: {error}", bucket.url),
-            Some(_) => {
+        let error = bucket.trouble.as_ref().map(|error| {
+            if is_admin {
+                format!("bucket {}: {error}", bucket.url)
+            } else {
                 "the bucket has a problem, and queries of older data may fail; an admin sees the cause here".to_owned()
             }
-        };
-        nodes_by_message.entry(message).or_default().push(&node.name);
+        });
+        let warnings = bucket.warnings.iter().filter(|_| is_admin).cloned();
+        for message in error.into_iter().chain(warnings) {
+            nodes_by_message.entry(message).or_default().push(&node.name);
+        }
     }
     let warning = |(message, nodes): (String, Vec<&str>)| Warning {
         text: match nodes.join(", ").as_str() {

@@ -173,7 +173,7 @@ pub(super) fn bucket_warnings(state: &ClusterState, reports: &[(String, BucketRe
                 report.url
             )
         });
-        for message in messages {
+        for message in messages.chain(report.warnings.iter().cloned()) {
             nodes_by_message.entry(message).or_default().push(node);
         }
     }

@@ -27,7 +27,8 @@ pub(super) fn exported(node: &Client) -> Items {
 /// `NAME` and `NAME{LABEL}` in the source code of a commit, or else of the working tree.
 fn declared(commit: Option<&str>) -> Items {
     let mut grep = Command::new("git");
-    grep.current_dir(released().join("../..")).args(["grep", "-h", "-e", ""]);
+    grep.current_dir(released().join("../.."))
+        .args(["grep", "-h", "-e", ""]);
     grep.arg(commit.unwrap_or("--untracked"));
     grep.args(["--", "*/src/*.rs", ":!*tests*", ":!*testing*"]);
     let output = grep.output().expect("run git");

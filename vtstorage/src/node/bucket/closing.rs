@@ -32,15 +32,22 @@ impl NodeBucket {
         trash_period(self.ledger.state().as_deref(), &self.engine)
     }
 
-    /// Earlier partitions are to be moved. 0 while the cluster has no confirmed schedule.
+    /// Earlier partitions are to be moved: they are old enough, or a predecessor has moved them, and its version can be adopted only
+    /// afterwards. 0 while the cluster has no confirmed schedule.
     pub(super) fn due_before(&self, now: &Agreed) -> u32 {
-        let schedule = self.schedule().confirmed();
-        schedule.map_or(0, |schedule| now.facts.today.saturating_sub(schedule.after_days))
+        let Some(schedule) = self.schedule().confirmed() else {
+            return 0;
+        };
+        let today = now.facts.today;
+        let last_to_adopt = now.days.to_adopt(now.facts.first_day).map(|(_, day)| day).max();
+        // Yesterday still accepts spans.
+        let adopted_before = last_to_adopt.map_or(0, |day| day + 1).min(today.saturating_sub(1));
+        today.saturating_sub(schedule.after_days).max(adopted_before)
     }
 
     /// Every node does this for the spans on its own disk: see [`crate::node::closing_gate`].
     pub(super) async fn close_if_due(&self, bucket: &Bucket, gate: &mut ClosingGate) -> Result<(), Trouble> {
-        let now = self.ledger.agreed().await?;
+        let now = self.ledger.agreed().await?.filter(|now| self.may_write(now));
         if now.and_then(|now| self.closing_boundary(&now, gate)).is_none() {
             return Ok(());
         }
@@ -64,7 +71,8 @@ impl NodeBucket {
         }
         // Partitions in the bucket are adopted, released from the disks and downsampled only after tiering has passed the following
         // ones, even if those are empty.
-        let has_tiered_partitions = !now.days.days.is_empty() || self.policy.adopt.is_some();
+        let has_partitions_to_adopt = now.days.to_adopt(now.facts.first_day).next().is_some();
+        let has_tiered_partitions = !now.days.days.is_empty() || has_partitions_to_adopt;
         let is_due = has_tiered_partitions || gate.may_close(&self.engine, due_before);
         (is_due && now.days.home.is_some() && now.facts.holders.is_ok()).then_some(due_before)
     }

@@ -134,7 +134,7 @@ impl NodeBucket {
                 "work on the bucket waits until all storage nodes run this release: upgrade all of them".to_owned(),
             );
         }
-        if let Some(blocker) = self.schedule().blocker {
+        if let Some(blocker) = self.schedule().blocker.filter(|_| waiting > 0) {
             return Some(format!("the oldest day waits: {blocker}"));
         }
         let why = match (&now.facts.holders, now.days.moving()) {
@@ -163,7 +163,7 @@ impl NodeBucket {
                 Date(*first),
                 Date(*last)
             );
-            if *last >= now.due_before(&self.policy) {
+            if last + 1 >= now.facts.today {
                 let today = Date(now.facts.today);
                 warning += &format!(
                     ". The store still counts from {today}: it follows the clock an hour after today's spans arrive"
@@ -181,13 +181,11 @@ impl NodeBucket {
                 ));
             }
         }
-        if self.bucket.is_some()
-            && now.facts.today > 0
-            && now.days_kept() <= self.policy.after_days + DAYS_TO_BE_WORTH_IT
-        {
+        let after_days = self.schedule().value.after_days;
+        if self.bucket.is_some() && now.facts.today > 0 && now.days_kept() <= after_days + DAYS_TO_BE_WORTH_IT {
             warnings.push(format!(
-                "days expire almost as soon as they move to the bucket, after {} days: raise the retention, or lower --bucket.after",
-                self.policy.after_days
+                "days expire almost as soon as they move to the bucket, after {after_days} days: raise the retention, or lower \
+                 --bucket.after"
             ));
         }
         warnings

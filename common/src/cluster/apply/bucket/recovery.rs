@@ -120,6 +120,7 @@ impl BucketDays {
 
     fn abandon(&mut self, facts: &BucketFacts) {
         self.take_back(self.on_disks_from, facts);
+        self.bucket_only_before = self.bucket_only_before.min(self.moved_before);
         self.days.clear();
         self.to_repair.clear();
         self.predecessors.clear();
