@@ -216,7 +216,7 @@ async fn transfers_and_queries_outlast_a_busy_bucket_and_health_checks_do_not() 
     make_busy();
     assert_eq!(cloud.world.count(&bucket, &runs, by_id(3)).await.unwrap(), 4);
     make_busy();
-    let error = bucket.note("note").await.unwrap_err();
+    let error = bucket.get_versioned("note").await.unwrap_err();
     assert!(error.public_message().contains("status 503"), "{error}");
 }
 
@@ -247,7 +247,7 @@ async fn a_transfer_that_retries_is_reported_and_ends_with_its_caller() {
 async fn a_connection_error_names_its_cause() {
     let mut cloud = Cloud::s3().await;
     cloud.flags[1] = cloud.flags[1].replace("http://", "https://");
-    let error = cloud.open(&[]).note("note").await.unwrap_err();
+    let error = cloud.open(&[]).get_versioned("note").await.unwrap_err();
     assert!(
         error.is_transient() && error.to_string().contains("corrupt message"),
         "{error}"
@@ -257,7 +257,7 @@ async fn a_connection_error_names_its_cause() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     cloud.flags[1] = format!("--bucket.endpoint=http://{}", closed.local_addr().unwrap());
-    let error = cloud.open(&[]).note("note").await.unwrap_err();
+    let error = cloud.open(&[]).get_versioned("note").await.unwrap_err();
     assert!(error.to_string().contains("Connection refused"), "{error}");
 }
 
