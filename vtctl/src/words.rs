@@ -56,6 +56,11 @@ const WORDS: &[(&str, &str)] = &[
         "has_majority",
         "more than half of the voters can be reached. Otherwise nothing can be changed, and the rest is as old as as_of says",
     ),
+    ("backup_id", "random id that all snapshots of one backup share"),
+    (
+        "backup_ids",
+        "of the snapshots with this name. More than one: they cannot be restored together",
+    ),
     (
         "old_days",
         "how many days are thinned by keep rules, or in the bucket. `vtctl retention` lists them, with what they cost",

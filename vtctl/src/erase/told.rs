@@ -112,7 +112,8 @@ impl Display for Counted {
             writeln!(
                 f,
                 "Some of it is in the bucket {bucket}. Its objects there are written anew, and the old ones deleted. If the bucket has \
-                 versioning, soft delete, object lock or replication, it keeps the old ones: vt cannot see that."
+                 versioning, soft delete, object lock or replication, it keeps the old ones: vt cannot see that. After a restore, they \
+                 stay until `vtctl bucket take-over`."
             )?;
         }
         write_snapshots(f, &self.snapshots)

@@ -9,6 +9,7 @@ use super::{LOOK, NodeBucket, Trouble};
 use crate::bucket::{Bucket, Writer};
 use common::cluster::{BucketChange, BucketDays, BucketHome, ErasureStage, RecoveryChange};
 use common::date::Date;
+use futures::future::BoxFuture;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -102,6 +103,25 @@ impl NodeBucket {
             return Err(Trouble::NotOwner);
         }
         Ok(home)
+    }
+
+    /// Runs work that deletes objects, and cancels it as soon as [`Self::at_home`] fails. Its requests are retried for minutes, and another
+    /// store may have the folder by then. It has to be safe to repeat.
+    pub(super) async fn while_owner(
+        &self,
+        bucket: &Bucket,
+        work: BoxFuture<'_, Result<(), Trouble>>,
+    ) -> Result<(), Trouble> {
+        let watch = async {
+            loop {
+                sleep(self.lease.renewal_interval()).await;
+                self.at_home(bucket).await?;
+            }
+        };
+        tokio::select! {
+            done = work => done,
+            lost = watch => lost,
+        }
     }
 
     /// The leader sees to it that there is a folder, that it holds the lease, and that the marker is true. Gives the state after that;

@@ -122,7 +122,8 @@ impl NodeBucket {
         // Once more: each object is still there, and the bucket has the record by which the day is found without this cluster.
         let home = self.at_home(bucket).await?;
         for day in home.now.days.days.range(on_disks_from..before).map(|(day, _)| *day) {
-            match swept.settle_own(bucket, &home, day).await {
+            let settle = Box::pin(swept.settle_own(bucket, &home, day));
+            match self.while_owner(bucket, settle).await {
                 Err(why) if why.is_loss() && home.now.days.is_on_disks(day) => {
                     tracing::warn!(day = %Date(day), %why, "a day is moved to the bucket once more");
                     let why = why.to_string();

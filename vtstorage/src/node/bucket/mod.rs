@@ -252,7 +252,8 @@ impl NodeBucket {
         // Also before the next move begins: only a sweep records the day that has just moved, and a restored store reads by that.
         // If it fails, the second one below says why.
         let _recorded = self.sweep_if_due(bucket, &mut memory.swept).await;
-        let led = self.lead(bucket, memory).await;
+        // Boxed: its futures are nested too deeply for the compiler otherwise.
+        let led = Box::pin(self.lead(bucket, memory)).await;
         let closed = self.close_if_due(bucket, &mut memory.closing).await;
         let copied = self.take_part(bucket, &mut memory.swept).await;
         let swept = self.sweep_if_due(bucket, &mut memory.swept).await;

@@ -151,7 +151,8 @@ impl NodeBucket {
         }
         self.engine.hit(Failpoint::BucketSweep)?;
         bucket.forget_all_but(&runs_within(days, |_| true, None)).await?;
-        swept.sweep(bucket, &home, is_leader).await?;
+        self.while_owner(bucket, Box::pin(swept.sweep(bucket, &home, is_leader)))
+            .await?;
         (swept.by, swept.has_left) = (Some(days.clone()), false);
         let orders = home.now.erasures.0.iter().map(|of| of.number);
         let erased = orders.filter(|number| days.is_free_of(*number)).max();
