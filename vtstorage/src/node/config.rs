@@ -1,5 +1,6 @@
 //! The flags of `vtstorage`: those of its parts, and where it listens.
 
+use super::SLOTS;
 use super::bucket::OldDaysConfig;
 use super::snapshots::SnapshotConfig;
 use crate::cluster::ClusterConfig;
@@ -44,6 +45,14 @@ pub struct StorageNodeConfig {
     pub old_days: OldDaysConfig,
     #[command(flatten)]
     pub logger: LoggerConfig,
+    /// Number of slots of a cluster that this node founds, a power of two. For tests: few slots need less CPU
+    #[arg(long = "debug.slots", hide = true, default_value_t = SLOTS, value_parser = parse_slots)]
+    pub debug_slots: u16,
+}
+
+fn parse_slots(text: &str) -> Result<u16, String> {
+    let slots = text.parse::<u16>().ok().filter(|slots| slots.is_power_of_two());
+    slots.ok_or_else(|| "the number of slots must be a power of two, at most 32768".to_owned())
 }
 
 /// The program without its flags.

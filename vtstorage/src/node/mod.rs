@@ -243,7 +243,7 @@ fn given_flags(config: &StorageNodeConfig, flags: &EffectiveFlags) -> GivenFlags
 fn first_settings(config: &StorageNodeConfig, engine: &Engine) -> Settings {
     Settings {
         replication_factor: config.cluster.replication_factor,
-        slots: SLOTS,
+        slots: config.debug_slots,
         retention_seconds: engine.retention().now,
     }
 }
