@@ -4,8 +4,9 @@
 use super::joined::layout;
 use super::under_load;
 use std::process::Command;
-use tests::backup::copy;
-use tests::cluster::Cluster;
+use tests::backup::{copy, copy_snapshots};
+use tests::cluster::{Cluster, Layout};
+use tests::vtctl::vtctl;
 
 fn signal(cluster: &Cluster, node: usize, name: &str) {
     let pid = cluster.storage[node].pid().to_string();
@@ -51,6 +52,45 @@ fn neither_a_follower_nor_the_leader_lacks_anything_afterwards() {
         }
     });
     load.check(&cluster.select[0]);
+    cluster.wait_for_equal_digests();
+    load.check(&cluster.select[0]);
+}
+
+/// `--storage.restoreFrom` may stay in place after a restore, so a node with a replaced disk restores its snapshot again.
+#[test]
+fn a_node_that_restores_its_snapshot_again_notices_the_rollback_before_it_votes() {
+    let _turn = under_load::turn();
+    let folder = tempfile::tempdir().expect("a folder");
+    let original = layout().start();
+    let addr = original.storage[0].http_addr().to_string();
+    // A new cluster still changes its state and its admin token, either of which can fail a backup.
+    let mut attempt = 0;
+    original.wait("a backup succeeds", || {
+        attempt += 1;
+        let name = format!("backup{attempt}");
+        vtctl(&["snapshot", "create", &name, "--addr", &addr], &[])
+            .status
+            .success()
+    });
+    let restore_from = copy_snapshots(&original, &format!("backup{attempt}"), folder.path());
+    drop(original);
+
+    let mut cluster = Layout {
+        restore_from,
+        ..layout()
+    }
+    .start();
+    let load = under_load::load(71);
+    under_load::store(&cluster, &load, 20);
+    wait_for_copies(&cluster);
+    let leader = cluster.wait_for_leader();
+    cluster.storage[leader].kill();
+    cluster.storage[leader].lose_disk();
+    cluster.storage[leader].start_again();
+    let log = cluster.storage[leader].log();
+    let before_serving = log.split("ready to serve").next().expect("a log");
+    assert!(before_serving.contains("the disk of this node was put back"), "{log}");
+    wait_for_copies(&cluster);
     cluster.wait_for_equal_digests();
     load.check(&cluster.select[0]);
 }

@@ -7,11 +7,14 @@
 use super::core::{About, Core, LocalStore};
 use super::disk::{self, Batch, MetaDisk};
 use super::identity::{self, Who};
+use super::join::Search;
+use super::moved_members::former;
 use super::peer::{ConsensusCall, ConsensusMessage, Introduction, PeerError, Peers};
 use super::raft;
 use super::reach::introductions;
 use super::witnesses::Remembered;
 use common::cluster::{ClusterState, Member, NodeId, Progress};
+use futures::future::join_all;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
@@ -42,6 +45,7 @@ pub(super) enum Asked {
 pub(super) async fn recall(
     disk: &Arc<dyn MetaDisk>,
     peers: &dyn Peers,
+    search: &Search,
     about: &About,
     store: &dyn LocalStore,
 ) -> io::Result<Asked> {
@@ -56,7 +60,9 @@ pub(super) async fn recall(
         return Ok(Asked::Done);
     };
     refuse_twin(peers, about, known).await?;
-    let others = of_same_cluster(peers, &state, &who).await;
+    let mut located = state.clone();
+    locate_restored_members(peers, search, about, &who, &mut located).await;
+    let others = of_same_cluster(peers, &located, &who).await;
     if others.is_empty() {
         let own = who.node;
         write(disk, move |disk, batch| raft::put_next_vote(disk, own, None, batch)).await?;
@@ -78,7 +84,7 @@ pub(super) async fn recall(
     tracing::error!(
         "the disk of this node was put back to an earlier state: it gets what it lacks from the others, and is not read until then"
     );
-    let (told, own) = (ask_for_all(peers, &state, &who, &others).await?, who.node);
+    let (told, own) = (ask_for_all(peers, &located, &who, &others).await?, who.node);
     let put = move |disk: &dyn MetaDisk, batch: &mut Batch| {
         identity::put_life(disk, last.saturating_add(1), batch)?;
         match told {
@@ -88,6 +94,40 @@ pub(super) async fn recall(
     };
     write(disk, put).await?;
     Ok(Asked::Done)
+}
+
+/// Gives the other members their present addresses, if `state` still has those of before a restore. A node whose disk is replaced
+/// restores its snapshot again as long as it has `--storage.restoreFrom`. That is a rollback, and the node must learn of it before it
+/// votes: it could otherwise elect a leader that lacks committed entries.
+async fn locate_restored_members(
+    peers: &dyn Peers,
+    search: &Search,
+    about: &About,
+    who: &Who,
+    state: &mut ClusterState,
+) {
+    let former_addrs = state.members.values().filter_map(|member| former(&member.addr));
+    let mut addrs: Vec<String> = former_addrs.map(str::to_owned).collect();
+    if addrs.is_empty() {
+        return;
+    }
+    // The former addresses may be those of the old cluster, which is left alone if the flag names others.
+    if !search.peers.is_empty() {
+        let resolved = join_all(search.peers.iter().map(|peer| search.names.resolve(peer))).await;
+        addrs = resolved.into_iter().flatten().collect();
+    }
+    addrs.retain(|addr| *addr != about.addr);
+    let ask = |addr: String| async move {
+        let answer = timeout(SIGN_OF_LIFE, peers.at(&addr).introduce()).await;
+        Some((answer.ok()?.ok()?, addr))
+    };
+    for (other, addr) in join_all(addrs.into_iter().map(ask)).await.into_iter().flatten() {
+        if other.cluster == who.cluster
+            && let Some(member) = state.members.get_mut(&other.member.id)
+        {
+            member.addr = addr;
+        }
+    }
 }
 
 async fn write(

@@ -62,7 +62,7 @@ impl ClusterNode {
     pub async fn start(membership: Membership) -> io::Result<Self> {
         let is_anew = forced_recovery::carry_out(&membership.disk, &*membership.peers).await?;
         let (about, store) = (&membership.about, &*membership.store);
-        let asked = recall(&membership.disk, &*membership.peers, about, store).await?;
+        let asked = recall(&membership.disk, &*membership.peers, &membership.search, about, store).await?;
         let kept = |disk: Arc<dyn MetaDisk>| Ok((reunion::brought(&*disk)?, Witnesses::on(&*disk)?));
         let (brings, witnesses) = disk::reading(membership.disk.clone(), kept).await?;
         let identity = Arc::new(Identity::open(membership.disk.clone()).await?);
