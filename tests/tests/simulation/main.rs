@@ -17,7 +17,8 @@
 //! the order of all events, so that a seed that fails does so again. Each seed has a process of its own, since some of
 //! what is drawn depends on what the process has drawn before.
 //!
-//! [`growth`] runs larger clusters, without faults.
+//! [`growth`] runs larger clusters, without faults. [`lifecycle`] runs downsampling, tiered storage, erasure, retention, backup and
+//! restore under faults, on real processes.
 //!
 //! `VT_SIM_SEED=n` runs one seed, `VT_SIM_SEEDS=n` those from 1 to n, `VT_SIM_TRACE=1` prints the
 //! faults, `VT_SIM_EVENTS=1` what clients were told: to find where two runs part. `VT_SIM_STRICT=1` forgives no repeated
@@ -28,6 +29,7 @@ mod dice;
 mod entropy;
 mod faults;
 mod growth;
+mod lifecycle;
 mod operator;
 mod record;
 mod storage;

@@ -1,0 +1,152 @@
+//! The HTTP requests of a run. Any of them may fail during a fault, so none panics on an error.
+
+use super::oracle::{Found, FoundSpan};
+use common::span::weight::STANDS_FOR;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
+use prost::Message as _;
+use serde_json::Value;
+use tests::process::{PATIENCE, Server};
+use ureq::http::Response;
+
+/// A client of one process, for one tenant.
+pub struct Api {
+    agent: ureq::Agent,
+    base_url: String,
+    tenant: u32,
+}
+
+/// A response that was read to its end and is not marked as partial.
+struct CompleteResponse {
+    status: u16,
+    body: Vec<u8>,
+}
+
+impl CompleteResponse {
+    fn read(response: Result<Response<ureq::Body>, ureq::Error>) -> Result<Self, String> {
+        let mut response = response.map_err(|error| error.to_string())?;
+        if response.headers().contains_key("x-partial-response") {
+            return Err("the response is marked as partial".to_owned());
+        }
+        Ok(Self {
+            status: response.status().as_u16(),
+            body: response.body_mut().read_to_vec().map_err(|error| error.to_string())?,
+        })
+    }
+
+    fn into_body(self) -> Result<Vec<u8>, String> {
+        if self.status != 200 {
+            return Err(format!(
+                "status {}: {}",
+                self.status,
+                String::from_utf8_lossy(&self.body)
+            ));
+        }
+        Ok(self.body)
+    }
+
+    fn into_json(self) -> Result<Value, String> {
+        Ok(serde_json::from_slice(&self.into_body()?).expect("a JSON body"))
+    }
+}
+
+fn parse_hex(value: &Value) -> u128 {
+    u128::from_str_radix(value.as_str().expect("an id"), 16).expect("a hexadecimal id")
+}
+
+impl Api {
+    pub fn new(server: &Server) -> Self {
+        Self::for_tenant(server, 0)
+    }
+
+    pub fn for_tenant(server: &Server, tenant: u32) -> Self {
+        let config = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .timeout_global(Some(PATIENCE));
+        Self {
+            agent: config.build().new_agent(),
+            base_url: server.url(""),
+            tenant,
+        }
+    }
+
+    fn get(&self, path: &str, parameters: &[(&str, &str)]) -> Result<CompleteResponse, String> {
+        let request = self.agent.get(format!("{}{path}", self.base_url));
+        let request = request.header("AccountID", self.tenant.to_string());
+        CompleteResponse::read(request.query_pairs(parameters.iter().copied()).call())
+    }
+
+    fn post(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithBody> {
+        let request = self.agent.post(format!("{}{path}", self.base_url));
+        request.header("AccountID", self.tenant.to_string())
+    }
+
+    pub fn get_json(&self, path: &str) -> Result<Value, String> {
+        self.get(path, &[])?.into_json()
+    }
+
+    pub fn post_json(&self, path: &str, body: &Value) -> Result<(), String> {
+        let response = self.post(path).content_type("application/json").send(body.to_string());
+        CompleteResponse::read(response)?.into_body().map(drop)
+    }
+
+    pub fn post_form(&self, path: &str, form: &[(&str, &str)]) -> Result<Value, String> {
+        CompleteResponse::read(self.post(path).send_form(form.iter().copied()))?.into_json()
+    }
+
+    /// Sends an OTLP request once, and returns the number of rejected spans.
+    pub fn export(&self, request: &[u8]) -> Result<usize, String> {
+        let response = self
+            .post("/v1/traces")
+            .content_type("application/x-protobuf")
+            .send(request);
+        let body = CompleteResponse::read(response)?.into_body()?;
+        let response = ExportTraceServiceResponse::decode(body.as_slice()).expect("an OTLP response");
+        Ok(response
+            .partial_success
+            .map_or(0, |partial| partial.rejected_spans as usize))
+    }
+
+    /// All spans of the tenant. The query allows a partial response, so that an incomplete one without the mark is caught.
+    pub fn all_spans(&self) -> Result<Found, String> {
+        let weight_field = format!("span_attr:{STANDS_FOR}");
+        let query = format!("* | fields trace_id, span_id, \"{weight_field}\"");
+        let parameters = [("query", query.as_str()), ("allow_partial_response", "1")];
+        let body = self.get("/select/logsql/query", &parameters)?.into_body()?;
+        let mut found = Found::new();
+        for row in serde_json::Deserializer::from_slice(&body).into_iter::<Value>() {
+            let row = row.expect("a JSON row");
+            let weight = row[&weight_field].as_str().filter(|weight| !weight.is_empty());
+            found.entry(parse_hex(&row["trace_id"])).or_default().push(FoundSpan {
+                id: parse_hex(&row["span_id"]) as u64,
+                weight: weight.map_or(1, |weight| weight.parse().expect("a weight")),
+            });
+        }
+        Ok(found)
+    }
+
+    /// The weighted number of the tenant's spans.
+    pub fn count(&self) -> Result<u32, String> {
+        let parameters = [("query", "* | count() n"), ("allow_partial_response", "1")];
+        let row = self.get("/select/logsql/query", &parameters)?.into_json()?;
+        Ok(row["n"].as_str().expect("a count").parse().expect("a number"))
+    }
+
+    /// The spans of one trace, through the trace index.
+    pub fn trace_by_id(&self, id: u128) -> Result<Vec<FoundSpan>, String> {
+        let response = self.get(&format!("/select/jaeger/api/traces/{id:032x}"), &[])?;
+        if response.status == 404 {
+            return Ok(Vec::new());
+        }
+        let response = response.into_json()?;
+        let spans = response["data"][0]["spans"].as_array().expect("spans");
+        let found = spans.iter().map(|span| {
+            let tags = span["tags"].as_array().expect("tags");
+            let weight = tags.iter().find(|tag| tag["key"] == STANDS_FOR);
+            FoundSpan {
+                id: parse_hex(&span["spanID"]) as u64,
+                weight: weight.map_or(1, |tag| tag["value"].as_u64().expect("a weight") as u32),
+            }
+        });
+        Ok(found.collect())
+    }
+}

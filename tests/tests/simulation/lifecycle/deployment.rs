@@ -1,0 +1,220 @@
+//! The processes of a run, their configuration, and the faults that hit them.
+
+use super::api::Api;
+use super::bucket::BucketFolder;
+use super::plan::{Fault, INITIAL_DAYS};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tests::cluster::{Cluster, Layout};
+use tests::process::{PATIENCE, Server};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Short periods, and no rate limit on rebalancing.
+const STORAGE_FLAGS: [&str; 5] = [
+    "--retention.binPeriod=1s",
+    "--cluster.epochGrace=1s",
+    "--cluster.transferSlots=512",
+    "--cluster.balanceShare=0",
+    "--cluster.restoreShare=0",
+];
+
+/// Repeats an attempt until it succeeds.
+pub fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(error) => assert!(Instant::now() < deadline, "timed out waiting until {what}: {error}"),
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// The flags that change during a run. All storage nodes read them from one file when they start.
+#[derive(Clone, Debug)]
+pub struct TieringFlags {
+    /// `None`: there is no bucket
+    pub after_days: Option<u32>,
+    pub adopt: Option<String>,
+}
+
+pub struct Deployment {
+    pub cluster: Cluster,
+    pub bucket: BucketFolder,
+    layout: Layout,
+    /// At most one storage node is down at a time
+    down: Option<usize>,
+    /// Last, so that it outlives the processes
+    folder: TempDir,
+}
+
+fn config_file(folder: &Path) -> PathBuf {
+    folder.join("storage.toml")
+}
+
+fn write_config(folder: &Path, bucket: &BucketFolder, flags: &TieringFlags) {
+    let mut lines = vec![format!("retentionPeriod = '{INITIAL_DAYS}d'")];
+    if let Some(after_days) = flags.after_days {
+        lines.push(format!("bucket.url = '{}'", bucket.url()));
+        lines.push(format!("bucket.after = '{after_days}d'"));
+        lines.push("bucket.localCopyPeriod = '0s'".to_owned());
+        lines.push("bucket.leasePeriod = '2s'".to_owned());
+    }
+    lines.extend(flags.adopt.iter().map(|folder| format!("bucket.adopt = '{folder}'")));
+    fs::write(config_file(folder), lines.join("\n")).unwrap();
+}
+
+impl Deployment {
+    pub fn start(slots: u16, flags: &TieringFlags) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let bucket = BucketFolder::create(folder.path());
+        write_config(folder.path(), &bucket, flags);
+        let mut layout = Layout::default().with_secret(folder.path());
+        layout.storage_flags.extend(STORAGE_FLAGS.map(str::to_owned));
+        let config = format!("--config={}", config_file(folder.path()).display());
+        layout.storage_flags.extend([config, format!("--debug.slots={slots}")]);
+        for flags in [&mut layout.storage_flags, &mut layout.select_flags] {
+            flags.push("--auth.operatorTokenOptional".to_owned());
+        }
+        Self {
+            cluster: layout.clone().start(),
+            bucket,
+            layout,
+            down: None,
+            folder,
+        }
+    }
+
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    pub fn insert(&self, tenant: u32) -> Api {
+        Api::for_tenant(&self.cluster.insert[0], tenant)
+    }
+
+    pub fn select(&self, tenant: u32) -> Api {
+        Api::for_tenant(&self.cluster.select[0], tenant)
+    }
+
+    pub fn running_nodes(&self) -> Vec<&Server> {
+        let nodes = self.cluster.storage.iter().enumerate();
+        let running = nodes.filter(|(index, _)| Some(*index) != self.down);
+        running.map(|(_, node)| node).collect()
+    }
+
+    /// Any storage node that runs.
+    pub fn storage(&self) -> Api {
+        Api::new(self.running_nodes()[0])
+    }
+
+    pub fn assert_no_crash(&self) {
+        let front_nodes = self.cluster.insert.iter().chain(&self.cluster.select);
+        for node in self.running_nodes().into_iter().chain(front_nodes) {
+            assert!(!node.has_exited(), "{} has exited by itself", node.http_addr());
+        }
+    }
+
+    pub fn inject(&mut self, fault: Fault) {
+        let nodes = self.cluster.storage.len();
+        match fault {
+            Fault::BucketOutage => self.bucket.set_down(true),
+            Fault::Kill { node } => self.kill(node % nodes),
+            Fault::KillLeader => self.kill(self.cluster.wait_for_leader()),
+            Fault::Restart { node } => {
+                self.heal();
+                self.restart(node % nodes);
+            }
+            Fault::ReplaceDisk { node } => {
+                self.heal();
+                // Otherwise the disk may hold the only replica of a span.
+                self.wait_in_sync();
+                let node = &mut self.cluster.storage[node % nodes];
+                node.kill();
+                node.lose_disk();
+                // A restored node still has `--storage.restoreFrom`, and so goes back to its snapshot.
+                node.start_again();
+            }
+            Fault::Join => {
+                self.heal();
+                self.cluster.join(&self.layout);
+            }
+        }
+    }
+
+    fn kill(&mut self, node: usize) {
+        if self.down.is_some() {
+            self.heal();
+        }
+        self.cluster.storage[node].kill();
+        self.down = Some(node);
+    }
+
+    fn restart(&mut self, node: usize) {
+        let node = &mut self.cluster.storage[node];
+        assert!(node.stop().success(), "the node did not shut down cleanly");
+        node.start_again();
+    }
+
+    pub fn heal(&mut self) {
+        // First: a node does not start without the bucket's folder.
+        self.bucket.set_down(false);
+        self.start_down_node();
+    }
+
+    /// Keeps a bucket outage going, except while the node starts.
+    pub fn start_down_node(&mut self) {
+        if let Some(node) = self.down.take() {
+            let was_down = self.bucket.is_down();
+            self.bucket.set_down(false);
+            self.cluster.storage[node].start_again();
+            self.bucket.set_down(was_down);
+        }
+    }
+
+    /// Waits until every span has all its replicas, and every node that runs is a member.
+    pub fn wait_in_sync(&self) {
+        wait_until("the cluster is in sync", || {
+            self.assert_no_crash();
+            for node in self.running_nodes() {
+                Api::new(node).get_json("/cluster/in_sync")?;
+            }
+            Ok(())
+        });
+    }
+
+    pub fn reconfigure(&mut self, flags: &TieringFlags, rolling: bool) {
+        write_config(self.folder.path(), &self.bucket, flags);
+        self.bucket.set_down(false);
+        if rolling {
+            let restarted = self.down;
+            self.start_down_node();
+            for node in (0..self.cluster.storage.len()).filter(|node| Some(*node) != restarted) {
+                self.restart(node);
+            }
+        } else {
+            self.kill_storage_nodes();
+            self.cluster.storage.iter_mut().for_each(Server::start_again);
+        }
+    }
+
+    pub fn kill_storage_nodes(&mut self) {
+        self.cluster.storage.iter_mut().for_each(Server::kill);
+        self.down = None;
+    }
+
+    /// Replaces all processes by a cluster that starts from snapshots, at new addresses.
+    pub fn restore(&mut self, snapshots: &[PathBuf], flags: &TieringFlags) {
+        write_config(self.folder.path(), &self.bucket, flags);
+        self.bucket.set_down(false);
+        let layout = Layout {
+            storage: snapshots.len(),
+            restore_from: snapshots.to_vec(),
+            ..self.layout.clone()
+        };
+        self.cluster = layout.start();
+    }
+}

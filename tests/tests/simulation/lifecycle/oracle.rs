@@ -1,0 +1,318 @@
+//! What a complete query result must contain of each trace. The oracle follows the documented behaviour and shares no code with the
+//! servers, except for the hash that selects the sample.
+
+use super::plan::INITIAL_DAYS;
+use super::traces::{SPANS, Trace};
+use common::span::weight::is_in_sample;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// The spans in a query result, by trace id.
+pub type Found = BTreeMap<u128, Vec<FoundSpan>>;
+
+#[derive(Clone, Copy, Debug)]
+pub struct FoundSpan {
+    pub id: u64,
+    pub weight: u32,
+}
+
+/// What is known about the export of a trace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Write {
+    Stored,
+    /// Stored on all replicas or on none
+    Uncertain,
+    /// The export failed, so some replicas may have the trace. An erasure may not find it
+    Unacknowledged,
+    Rejected,
+}
+
+/// The state of an operation that removes spans.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub enum Progress {
+    #[default]
+    NotRequested,
+    /// It may or may not take effect
+    Possible,
+    /// It must take effect eventually
+    Pending,
+    Done,
+}
+
+#[derive(Clone, Debug)]
+pub struct TraceState {
+    pub trace: Trace,
+    pub write: Write,
+    pub erasure: Progress,
+    pub downsampling: Progress,
+    /// For each of [`SPANS`]: retention removes a trace that crosses midnight in two steps
+    pub expiry: [Progress; SPANS.len()],
+}
+
+/// The lifecycle settings that the cluster has been given.
+#[derive(Clone, Debug)]
+pub struct Policy {
+    /// `rest.full` of the retention rules
+    pub full_days: Option<u32>,
+    pub after_days: Option<u32>,
+    /// By tenant; `None` has the general retention
+    pub retention: BTreeMap<Option<u32>, u32>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Oracle {
+    pub policy: Policy,
+    pub traces: BTreeMap<u128, TraceState>,
+    one_in: u32,
+    /// The day on which the run began, and today. A run may cross midnight, and the cluster may count ages from either day
+    today: RangeInclusive<u32>,
+}
+
+impl Policy {
+    /// The ages up to which a tenant's spans must be visible, and may be. A cluster may keep one day more than the general retention.
+    fn visible_ages(&self, tenant: u32) -> (u32, u32) {
+        match self.retention.get(&Some(tenant)) {
+            Some(days) => (*days, *days),
+            None => (self.retention[&None], self.retention[&None] + 1),
+        }
+    }
+}
+
+impl Oracle {
+    pub fn new(today: u32, one_in: u32, after_days: Option<u32>) -> Self {
+        Self {
+            policy: Policy {
+                full_days: None,
+                after_days,
+                retention: BTreeMap::from([(None, INITIAL_DAYS)]),
+            },
+            traces: BTreeMap::new(),
+            one_in,
+            today: today..=today,
+        }
+    }
+
+    pub fn first_day_of_run(&self) -> u32 {
+        *self.today.start()
+    }
+
+    pub fn add(&mut self, trace: Trace, write: Write) {
+        let state = TraceState {
+            trace,
+            write,
+            erasure: Progress::default(),
+            downsampling: Progress::default(),
+            expiry: Default::default(),
+        };
+        self.traces.insert(state.trace.id, state);
+    }
+
+    /// True if the partition may be read-only or expired. Its spans may then be rejected, and for some seconds also dropped silently.
+    pub fn may_reject(&self, tenant: u32, day: u32) -> bool {
+        let age = self.today.end() - day;
+        self.policy.full_days.is_some_and(|full_days| age >= full_days)
+            || self.policy.after_days.is_some_and(|after_days| age > after_days)
+            || age > self.policy.visible_ages(tenant).0
+    }
+
+    /// Applies the policy to all traces. Call it after a response has arrived and before it is checked: midnight may have passed.
+    pub fn advance(&mut self, today: u32) {
+        self.today = *self.today.start()..=today;
+        let first_today = *self.today.start();
+        for state in self.traces.values_mut() {
+            let (must_be_visible, may_be_visible) = self.policy.visible_ages(state.trace.tenant);
+            for (span, expiry) in SPANS.into_iter().zip(&mut state.expiry) {
+                let day = state.trace.day_of_span(span);
+                if first_today - day > may_be_visible {
+                    expiry.raise(Progress::Pending);
+                } else if today - day > must_be_visible {
+                    expiry.raise(Progress::Possible);
+                }
+            }
+            let Some(full_days) = self.policy.full_days else {
+                continue;
+            };
+            let ages = first_today - state.trace.day..=today - state.trace.day;
+            // If the newest partition in the bucket has moved there in full, it is downsampled only after the next one has moved.
+            let is_newest_in_bucket = self.policy.after_days.is_some_and(|days| ages.contains(&(days + 1)));
+            if *ages.start() > full_days && !is_newest_in_bucket {
+                state.downsampling.raise(Progress::Pending);
+            } else if *ages.end() > full_days {
+                state.downsampling.raise(Progress::Possible);
+            }
+        }
+    }
+
+    /// The expectations once all pending downsampling and retention have taken effect.
+    pub fn settled(&self) -> Self {
+        let mut settled = self.clone();
+        for state in settled.traces.values_mut() {
+            for progress in state.expiry.iter_mut().chain([&mut state.downsampling]) {
+                if *progress == Progress::Pending {
+                    *progress = Progress::Done;
+                }
+            }
+        }
+        settled
+    }
+
+    pub fn raise_erasure(&mut self, tenant: u32, user: u32, progress: Progress) {
+        for state in self.traces.values_mut() {
+            if state.trace.tenant == tenant && state.trace.user == user {
+                state.erasure.raise(progress);
+            }
+        }
+    }
+
+    /// An uncertain trace that a query has returned must not disappear again.
+    pub fn note_found(&mut self, found: &Found) {
+        for state in self.traces.values_mut() {
+            if state.write == Write::Uncertain && found.contains_key(&state.trace.id) {
+                state.write = Write::Stored;
+            }
+        }
+    }
+
+    pub fn of_tenant(&self, tenant: u32) -> impl Iterator<Item = &TraceState> {
+        self.traces.values().filter(move |state| state.trace.tenant == tenant)
+    }
+
+    /// The weights that a span may have in a complete result. The weight 0 means that it is absent.
+    pub fn allowed_weights(&self, state: &TraceState, span: usize) -> BTreeSet<u32> {
+        let is_erased = state.erasure == Progress::Done && state.write != Write::Unacknowledged;
+        if state.write == Write::Rejected || is_erased || state.expiry[span] == Progress::Done {
+            return BTreeSet::from([0]);
+        }
+        let trace = &state.trace;
+        let is_sampled = is_in_sample(&trace.trace_id(), self.one_in);
+        let downsampled_weight = if is_sampled { self.one_in } else { 0 };
+        // A trace that crosses midnight is kept in full, unless its first partition expires before the second one is downsampled.
+        let is_kept = trace.failed || trace.crosses_midnight;
+        let may_be_cut = trace.crosses_midnight && state.expiry[0] != Progress::NotRequested;
+
+        let mut weights = BTreeSet::new();
+        if is_kept || state.downsampling != Progress::Done {
+            weights.insert(1);
+        }
+        if (!is_kept || may_be_cut) && state.downsampling != Progress::NotRequested {
+            weights.insert(downsampled_weight);
+        }
+        let may_be_removed = state.erasure.max(state.expiry[span]) != Progress::NotRequested;
+        if state.write != Write::Stored || may_be_removed {
+            weights.insert(0);
+        }
+        weights
+    }
+
+    /// Checks the spans that a complete result has of one trace.
+    pub fn check_trace(&self, state: &TraceState, found: &[FoundSpan]) -> Result<(), String> {
+        let violation = |what: String| Err(format!("{what}\n  found: {found:?}\n  {}", self.describe(state)));
+        let ids: BTreeSet<u64> = found.iter().map(|span| span.id).collect();
+        if ids.len() < found.len() || ids.iter().any(|id| !SPANS.contains(id)) {
+            return violation("a span is duplicated or unknown".to_owned());
+        }
+        let mut weight_by_day = BTreeMap::new();
+        for (index, id) in SPANS.into_iter().enumerate() {
+            let weight = found.iter().find(|span| span.id == id).map_or(0, |span| span.weight);
+            let allowed = self.allowed_weights(state, index);
+            if !allowed.contains(&weight) {
+                return violation(format!(
+                    "span {id} has weight {weight}, expected {allowed:?} (0: absent)"
+                ));
+            }
+            if *weight_by_day.entry(state.trace.day_of_span(id)).or_insert(weight) != weight {
+                return violation("the spans of one partition differ".to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a complete result with all spans of a tenant.
+    pub fn check_tenant(&self, tenant: u32, found: &Found) -> Result<(), String> {
+        let was_sent = |id: &u128| self.traces.get(id).is_some_and(|state| state.trace.tenant == tenant);
+        if let Some(id) = found.keys().find(|id| !was_sent(id)) {
+            return Err(format!("tenant {tenant} never sent trace {id:032x}"));
+        }
+        let check = |state: &TraceState| self.check_trace(state, found.get(&state.trace.id).map_or(&[], Vec::as_slice));
+        let violations: Vec<String> = self.of_tenant(tenant).filter_map(|state| check(state).err()).collect();
+        match violations.first() {
+            Some(first) => Err(format!("{} traces are wrong, first: {first}", violations.len())),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that no partition mixes its full copy with its downsampled copy, which would inflate counts.
+    pub fn check_one_copy_per_partition(&self, found: &Found) -> Result<(), String> {
+        let mut has_weights_by_day = BTreeMap::new();
+        for (id, spans) in found {
+            let state = &self.traces[id];
+            if state.trace.failed || state.trace.crosses_midnight {
+                continue;
+            }
+            let has_weight = spans.iter().any(|span| span.weight > 1);
+            if *has_weights_by_day.entry(state.trace.day).or_insert(has_weight) != has_weight {
+                return Err(format!("a partition is partly downsampled: {}", self.describe(state)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The possible results of a weighted count of a tenant's spans.
+    pub fn count_range(&self, tenant: u32) -> RangeInclusive<u32> {
+        let mut least = 0;
+        let mut most = 0;
+        for state in self.of_tenant(tenant) {
+            for span in 0..SPANS.len() {
+                let weights = self.allowed_weights(state, span);
+                least += weights.first().unwrap();
+                most += weights.last().unwrap();
+            }
+        }
+        least..=most
+    }
+
+    pub fn describe(&self, state: &TraceState) -> String {
+        let age = self.today.start() - state.trace.day;
+        format!("trace {}, age {age}: {state:?}", state.trace.trace_id())
+    }
+}
+
+impl Progress {
+    pub fn raise(&mut self, at_least: Self) {
+        *self = at_least.max(*self);
+    }
+}
+
+#[test]
+fn the_oracle_rejects_lost_duplicated_and_resurrected_spans() {
+    let today = 20_000;
+    let mut oracle = Oracle::new(today, 2, None);
+    let mut trace = Trace::random(&mut crate::dice::Dice::new(1, 0), 1, 7, today - 4);
+    trace.failed = false;
+    oracle.add(trace.clone(), Write::Stored);
+    let accepts = |oracle: &Oracle, spans: &[u64]| {
+        let spans = spans.iter().map(|id| FoundSpan { id: *id, weight: 1 });
+        let found = Found::from([(trace.id, spans.collect())]);
+        oracle.check_tenant(1, &found).is_ok()
+    };
+    assert!(accepts(&oracle, &SPANS));
+    assert!(!accepts(&oracle, &[]));
+    assert!(!accepts(&oracle, &[1, 2, 3, 3]));
+
+    let mut erased = oracle.clone();
+    erased.raise_erasure(1, 7, Progress::Pending);
+    assert!(accepts(&erased, &SPANS) && accepts(&erased, &[]));
+    assert!(!accepts(&erased, &[1, 2]));
+    erased.raise_erasure(1, 7, Progress::Done);
+    assert!(!accepts(&erased, &SPANS));
+
+    let mut expired = oracle.clone();
+    expired.policy.retention.insert(Some(1), 3);
+    let mut downsampled = oracle.clone();
+    downsampled.policy.full_days = Some(3);
+    for mut changed in [expired, downsampled] {
+        changed.advance(today);
+        assert!(accepts(&changed, &SPANS));
+        assert!(!accepts(&changed.settled(), &SPANS));
+    }
+}

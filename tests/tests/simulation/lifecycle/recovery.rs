@@ -1,0 +1,189 @@
+//! Backup, loss of the cluster, restore and takeover of the bucket folder, and what the oracle expects across them.
+
+use super::api::Api;
+use super::deployment::{Deployment, TieringFlags, wait_until};
+use super::oracle::{Oracle, Progress, Write};
+use super::scenario::{OpenErasure, Scenario};
+use super::traces::{SPANS, Trace};
+use common::date::Date;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use tests::backup::copy;
+use tests::vtctl::vtctl;
+
+pub struct Backup {
+    /// A copy of each member's snapshot
+    snapshots: Vec<PathBuf>,
+    oracle: Oracle,
+    open_erasures: Vec<OpenErasure>,
+    /// The snapshots name the cluster's folder in the bucket for certain
+    knows_folder: bool,
+    /// Partitions that had left the disks before the backup began
+    only_in_bucket: BTreeSet<u32>,
+    /// Partitions that were in the bucket when the backup had ended. The snapshots hold all others
+    maybe_in_bucket: BTreeSet<u32>,
+}
+
+/// `/cluster/bucket` of every storage node. A follower may lag behind the others.
+fn bucket_reports(deployment: &Deployment) -> Vec<Value> {
+    wait_until("all nodes report on the bucket", || {
+        let nodes = deployment.running_nodes().into_iter();
+        nodes.map(|node| Api::new(node).get_json("/cluster/bucket")).collect()
+    })
+}
+
+fn days_in(reports: &[Value], filter: impl Fn(&Value) -> bool) -> BTreeSet<u32> {
+    let days = reports.iter().filter_map(|report| report["days"].as_array()).flatten();
+    let parse = |day: &Value| day["day"].as_str().expect("a day").parse::<Date>().expect("a date").0;
+    days.filter(|day| filter(day)).map(parse).collect()
+}
+
+/// Runs `vtctl snapshot create`, and copies the snapshots of the members.
+fn create_snapshots(deployment: &Deployment, name: &str) -> Result<Vec<PathBuf>, String> {
+    let nodes = deployment.running_nodes();
+    let addr = nodes[0].http_addr().to_string();
+    let created = vtctl(&["snapshot", "create", name, "--addr", &addr], &[]);
+    if !created.status.success() {
+        return Err(format!("{created:?}"));
+    }
+    let mut copies = Vec::new();
+    for node in nodes {
+        let snapshot = node.data_dir().join("snapshots").join(name);
+        // A node that is still joining has none.
+        if snapshot.exists() {
+            let target = deployment.folder().join(format!("{name}-{}", copies.len()));
+            copy(&snapshot, &target);
+            copies.push(target);
+        }
+    }
+    Ok(copies)
+}
+
+impl Backup {
+    /// A backup needs all members, but it does not wait for hints, rebalancing, an election or the bucket.
+    pub fn take(scenario: &mut Scenario) -> Self {
+        scenario.deployment.start_down_node();
+        let before = bucket_reports(&scenario.deployment);
+        let mut attempts = 0;
+        let snapshots = wait_until("a backup succeeds", || {
+            attempts += 1;
+            create_snapshots(&scenario.deployment, &format!("backup{attempts}"))
+        });
+        let after = bucket_reports(&scenario.deployment);
+        let backup = Self {
+            snapshots,
+            oracle: scenario.oracle.clone(),
+            open_erasures: scenario.open_erasures.clone(),
+            knows_folder: before.iter().any(|report| report["folder"].is_string()),
+            only_in_bucket: days_in(&before, |day| day["on_disks"] == false),
+            maybe_in_bucket: days_in(&[before, after].concat(), |_| true),
+        };
+        let snapshots = backup.snapshots.len();
+        let in_bucket = backup.maybe_in_bucket.len();
+        scenario.note(format!(
+            "  {snapshots} snapshots at attempt {attempts}, {in_bucket} partitions in the bucket"
+        ));
+        backup
+    }
+
+    /// Loses the cluster, restores it, and waits until it reads everything that its predecessor left in the bucket.
+    pub fn restore(self, scenario: &mut Scenario) {
+        scenario.deployment.kill_storage_nodes();
+        let folder = scenario.deployment.bucket.owner();
+        let recorded_days = scenario.deployment.bucket.recorded_days();
+        let flags = TieringFlags {
+            after_days: scenario.oracle.policy.after_days,
+            adopt: folder.clone().filter(|_| !self.knows_folder),
+        };
+        scenario.note(format!("  {} partitions in the bucket, {flags:?}", recorded_days.len()));
+        scenario.deployment.restore(&self.snapshots, &flags);
+
+        let at_loss = scenario.oracle.clone();
+        scenario.oracle = self.expectations_after_restore(&at_loss);
+        scenario.open_erasures = self.open_erasures.clone();
+        scenario.spot_check();
+        if folder.is_some() {
+            wait_for_predecessor(&scenario.deployment, "is adopted", |folder| {
+                folder["days_to_adopt"] == 0
+            });
+        }
+        scenario.note("  the bucket is adopted".to_owned());
+
+        for (id, lost) in &at_loss.traces {
+            let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
+            // A partition is read-only before it moves, so the bucket has every trace that was acknowledged for it.
+            if lost.write == Write::Stored && recorded_days.contains(&lost.trace.day) {
+                state.write = Write::Stored;
+            }
+            // Only the snapshots can bring an erased trace back.
+            let is_in_snapshots = self.oracle.traces.contains_key(id) && !self.is_only_in_bucket(&lost.trace);
+            if lost.erasure == Progress::Done && !is_in_snapshots {
+                state.erasure = Progress::Done;
+            }
+        }
+        scenario.check_all_tenants();
+    }
+
+    fn is_only_in_bucket(&self, trace: &Trace) -> bool {
+        let mut days = SPANS.into_iter().map(|span| trace.day_of_span(span));
+        days.all(|day| self.only_in_bucket.contains(&day))
+    }
+
+    /// The expectations of the backup, loosened by what the lost cluster may have changed in the bucket afterwards.
+    fn expectations_after_restore(&self, at_loss: &Oracle) -> Oracle {
+        let mut oracle = self.oracle.clone();
+        // It is a flag, and the restored nodes start with its last value.
+        oracle.policy.after_days = at_loss.policy.after_days;
+        for (id, lost) in &at_loss.traces {
+            let is_in_backup = oracle.traces.contains_key(id);
+            if !is_in_backup {
+                let write = match lost.write {
+                    Write::Stored => Write::Uncertain,
+                    other => other,
+                };
+                oracle.add(lost.trace.clone(), write);
+            }
+            let state = oracle.traces.get_mut(id).expect("every trace is known");
+            state.erasure.raise(lost.erasure.min(Progress::Possible));
+            state.downsampling.raise(lost.downsampling.min(Progress::Possible));
+            for (index, span) in SPANS.into_iter().enumerate() {
+                // The restore also sets the retention back, so spans in the snapshots must return.
+                if !is_in_backup || self.maybe_in_bucket.contains(&lost.trace.day_of_span(span)) {
+                    state.expiry[index].raise(lost.expiry[index].min(Progress::Possible));
+                }
+            }
+        }
+        oracle
+    }
+}
+
+/// Waits until every node lists a predecessor's folder, and all these folders meet a condition.
+fn wait_for_predecessor(deployment: &Deployment, what: &str, condition: impl Fn(&Value) -> bool) {
+    wait_until(&format!("the predecessor's folder {what}"), || {
+        for report in bucket_reports(deployment) {
+            let folders = report["predecessors"].as_array();
+            if !folders.is_some_and(|folders| !folders.is_empty() && folders.iter().all(&condition)) {
+                return Err(report.to_string());
+            }
+        }
+        Ok(())
+    });
+}
+
+/// Declares the lost cluster gone, so that erasure, downsampling and retention apply to its folder.
+pub fn take_over(scenario: &mut Scenario) {
+    let reports = bucket_reports(&scenario.deployment);
+    // The lost cluster may not have reached the bucket.
+    if reports.iter().all(|report| report["predecessors"][0].is_null()) {
+        return;
+    }
+    scenario.request("the takeover is accepted", |scenario| {
+        let body = json!({ "dry_run": false });
+        scenario
+            .deployment
+            .storage()
+            .post_json("/cluster/bucket/take-over", &body)
+    });
+    wait_for_predecessor(&scenario.deployment, "is owned", |folder| folder["state"] == "owned");
+}
