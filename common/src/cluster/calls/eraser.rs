@@ -33,7 +33,7 @@ pub struct ErasureProgress {
     /// When it became clean, in milliseconds since 1970
     pub clean_at: Option<u64>,
     /// True if it cannot go on until an operator takes over a folder in the bucket
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub needs_takeover: bool,
 }
 

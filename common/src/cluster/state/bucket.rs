@@ -46,11 +46,11 @@ pub struct BucketDays {
     /// Days that an operator has allowed to do without the objects that are lost
     pub to_repair: BTreeSet<u32>,
     /// Folders of other stores that this one reads, by name
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default)]
     pub predecessors: BTreeMap<String, Predecessor>,
     /// Members that a forced recovery has left behind, and that are neither back nor removed. They may only be cut off, and go on with
     /// the same folder: so this side changes nothing in the bucket
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default)]
     pub left_behind: BTreeSet<NodeId>,
 }
 
