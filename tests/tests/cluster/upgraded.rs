@@ -6,12 +6,19 @@ use tests::cluster::Layout;
 use tests::process::Server;
 use tests::release;
 
-/// Nodes of this release and of today are members side by side while a cluster is upgraded.
-const RELEASE: &str = "3e252c0";
-
 #[test]
 fn nodes_of_two_releases_serve_together() {
-    let Some(programs) = release::programs(RELEASE) else {
+    upgrade_from("3e252c0");
+}
+
+#[test]
+fn nodes_of_the_last_release_serve_with_those_of_today() {
+    upgrade_from("f98425a6");
+}
+
+/// Nodes of this release and of today are members side by side while a cluster is upgraded.
+fn upgrade_from(commit: &str) {
+    let Some(programs) = release::programs(commit) else {
         return;
     };
     let _turn = under_load::turn();
