@@ -110,6 +110,36 @@ mod long {
         days.check(&server, &answers).unwrap();
     }
 
+    #[test]
+    fn a_clone_leaves_the_folder_to_its_original_until_it_takes_over() {
+        let Some(s3) = SeaweedFs::start() else { return };
+        let days = Days::new();
+        let (mut original, answers) = filled_server(&days);
+        let mut flags = flags(&s3);
+        flags.push("--bucket.leasePeriod=6s".to_owned());
+        original.kill();
+        original.start_again_with_flags(&flags);
+        wait(|| days.are_moved(&[&original]));
+        wait_until_swept(&s3, &days, &original);
+        assert!(original.stop().success());
+        let volume = tempfile::tempdir().unwrap();
+        tests::backup::copy(original.data_dir(), volume.path());
+        original.start_again();
+
+        let folder = folder_of(&original);
+        let options = Options::default().data_dir(volume.path());
+        let clone = flags.into_iter().fold(options, Options::flag).start();
+        wait(|| ensure(folder_of(&clone) != folder, "it waits for the lease"));
+        wait(|| days.check(&clone, &answers));
+        assert_eq!(folder_of(&original), folder);
+
+        drop(original);
+        order(&clone, "bucket take-over");
+        order(&clone, &erasure());
+        s3.download(PREFIX, days.bucket.path());
+        assert_eq!(days.secret.files_in(days.bucket.path()), [] as [PathBuf; 0]);
+    }
+
     /// Tests of conditional writes prove nothing on a server that ignores the conditions.
     #[test]
     fn the_server_honours_conditional_writes() {
