@@ -111,7 +111,9 @@ impl NodeBucket {
         swept: &mut Swept,
     ) -> Result<(), Trouble> {
         let (since, on_disks_from) = (&mut leading.read_since, now.days.on_disks_from);
-        let releasable = now.days.releasable_before();
+        // The disks keep the newest moved day even if queries read it from the bucket, as after an adoption or a loss of replicas:
+        // downsampling the next day needs it to recognise traces that cross midnight.
+        let releasable = now.days.read_before.min(now.days.moved_before.saturating_sub(1));
         since.entry(releasable).or_insert_with(Instant::now);
         since.retain(|before, _| *before > on_disks_from && *before <= releasable);
         let period = self.schedule().confirmed().map(|schedule| schedule.local_copy_period);

@@ -137,7 +137,8 @@ impl Rewrite<'_> {
     /// One version as it is, and the spans of the other that it lacks.
     ///
     /// A full copy is never the one that loses spans to a downsampled one: a sampled span would count for others that are there as
-    /// well. Otherwise the smaller version is rewritten.
+    /// well. Such a mixture counts as a full copy, so that the retention rules still downsample it; its sampled spans keep their
+    /// weights. Between equals, the smaller version is rewritten.
     async fn union(&self, day: u32, own: Version, theirs: Version) -> Result<Version, Trouble> {
         let rank = |version: &Version| {
             let spans = spans(&version.runs);
@@ -156,9 +157,6 @@ impl Rewrite<'_> {
                 .subtract(&run_of(day, run), &kept_runs, &self.writer)
                 .await?;
             rest.extend(left.map(|left| moved_run(left, run.slots.clone())));
-        }
-        if !rest.is_empty() {
-            kept.sampling = kept.sampling.or(other.sampling);
         }
         kept.runs.extend(rest);
         Ok(kept)
