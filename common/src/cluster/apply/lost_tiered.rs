@@ -2,7 +2,7 @@
 //!
 //! The newest partition in the bucket is normally read from the disks. After a loss only the bucket has all of it.
 
-use crate::cluster::{BucketDays, BucketFacts, ClusterState, Event, Level};
+use crate::cluster::{BucketFacts, ClusterState, Event, Level};
 use std::sync::Arc;
 
 /// Runs after every command that has changed the state.
@@ -24,24 +24,12 @@ pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
     }
 }
 
-impl BucketDays {
-    /// The disks may release earlier partitions. After a loss they keep the newest moved one, although queries no longer read it
-    /// there: downsampling the next partition needs it to recognise traces that cross midnight.
-    pub fn releasable_before(&self) -> u32 {
-        if self.bucket_only_before == self.moved_before {
-            self.read_before.min(self.moved_before.saturating_sub(1))
-        } else {
-            self.read_before
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cluster::{
-        BucketChange, ClusterId, Command, DayOrigin, Incarnation, MovedDay, NewMember, NodeId, Placement, Settings,
-        apply,
+        BucketChange, BucketDays, ClusterId, Command, DayOrigin, Incarnation, MovedDay, NewMember, NodeId, Placement,
+        Settings, apply,
     };
 
     const NEWEST_MOVED: u32 = 20_000;
@@ -96,7 +84,6 @@ mod tests {
         assert!(is_read_from_bucket(state.as_ref()));
         apply(&mut state, &Command::AcceptLoss).unwrap();
         assert!(is_read_from_bucket(state.as_ref()));
-        assert_eq!(state.unwrap().bucket.releasable_before(), NEWEST_MOVED);
     }
 
     #[test]

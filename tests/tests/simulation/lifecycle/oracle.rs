@@ -63,6 +63,8 @@ pub struct Policy {
 pub struct Oracle {
     pub policy: Policy,
     pub traces: BTreeMap<u128, TraceState>,
+    /// Partitions of which a restore may have merged the backup's full copy with the bucket's downsampled one
+    pub merged_days: BTreeSet<u32>,
     one_in: u32,
     /// The day on which the run began, and today. A run may cross midnight, and the cluster may count ages from either day
     today: RangeInclusive<u32>,
@@ -87,6 +89,7 @@ impl Oracle {
                 retention: BTreeMap::from([(None, INITIAL_DAYS)]),
             },
             traces: BTreeMap::new(),
+            merged_days: BTreeSet::new(),
             one_in,
             today: today..=today,
         }
@@ -113,6 +116,8 @@ impl Oracle {
         self.policy.full_days.is_some_and(|full_days| age >= full_days)
             || self.policy.after_days.is_some_and(|after_days| age > after_days)
             || age > self.policy.visible_ages(tenant).0
+            // The general retention rejects spans by their exact age, so it cuts through its oldest day.
+            || (!self.policy.retention.contains_key(&Some(tenant)) && age == self.policy.retention[&None])
     }
 
     /// Applies the policy to all traces. Call it after a response has arrived and before it is checked: midnight may have passed.
@@ -246,7 +251,7 @@ impl Oracle {
         let mut has_weights_by_day = BTreeMap::new();
         for (id, spans) in found {
             let state = &self.traces[id];
-            if state.trace.failed || state.trace.crosses_midnight {
+            if state.trace.failed || state.trace.crosses_midnight || self.merged_days.contains(&state.trace.day) {
                 continue;
             }
             let has_weight = spans.iter().any(|span| span.weight > 1);

@@ -101,6 +101,13 @@ impl Backup {
 
         let at_loss = scenario.oracle.clone();
         scenario.oracle = self.expectations_after_restore(&at_loss);
+        if at_loss.policy.full_days.is_some() {
+            let in_both = recorded_days
+                .iter()
+                .copied()
+                .filter(|day| !self.only_in_bucket.contains(day));
+            scenario.oracle.merged_days = in_both.collect();
+        }
         scenario.open_erasures = self.open_erasures.clone();
         scenario.spot_check();
         if folder.is_some() {

@@ -99,6 +99,9 @@ async fn a_restored_store_has_each_span_of_its_backup_of_the_bucket_and_of_late_
     store.until_adopted().await;
     store.check().await;
     assert!(files_below(&store.bucket).is_superset(&before));
+    store.round().await.unwrap();
+    let on_disks_from = store.engine.bucket_days().on_disks_from;
+    assert_eq!(on_disks_from, NEWEST_MOVED, "downsampling the next day needs it");
     let warnings = store.node.warnings(&store.node.ledger.current().await.unwrap());
     assert!(warnings.concat().contains("vtctl bucket take-over"), "{warnings:?}");
 
@@ -131,7 +134,7 @@ async fn a_downsampled_day_of_the_predecessor_is_known_as_such_and_replaces_no_f
     let mut store = open(root.path(), "restored").await;
     let in_backup = store.seen().await.unwrap();
     store.until_adopted().await;
-    assert_eq!(store.thinned(), DUE);
+    assert_eq!(store.thinned(), [DUE[1]], "the other day has spans of the backup");
     assert_eq!(store.engine.keeping().days[&DUE[1]].one_in, ONE_IN);
     let is_in_backup = |seen: &(_, _, _, u32)| in_backup.contains(&(seen.0, seen.1, seen.2, 1));
     let mut both = expected(&DUE);
@@ -139,6 +142,11 @@ async fn a_downsampled_day_of_the_predecessor_is_known_as_such_and_replaces_no_f
     both.extend(&in_backup);
     both.sort_unstable();
     assert!(store.seen().await.unwrap() == both);
+
+    store.take_over().await;
+    store.order(rules(4)).await;
+    store.recover_until(async |store| store.thinned() == DUE).await;
+    store.check().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
