@@ -70,7 +70,10 @@ impl BucketFolder {
 
     /// The days whose move is complete: they have the record by which another cluster can read them.
     pub fn recorded_days(&self) -> Vec<u32> {
-        let is_record = |path: &PathBuf| path.extension() == Some("day".as_ref());
+        // An attempt that was given up leaves a record that names no manifest.
+        let names_manifest = |record: Vec<u8>| String::from_utf8_lossy(&record).contains(".manifest");
+        let is_record =
+            |path: &PathBuf| path.extension() == Some("day".as_ref()) && fs::read(path).is_ok_and(names_manifest);
         let recorded = self
             .partitions()
             .filter(|(_, folder)| entries(folder).iter().any(is_record));

@@ -116,6 +116,14 @@ impl Backup {
             });
         }
         scenario.note("  the bucket is adopted".to_owned());
+        // The lost cluster may have deleted partitions under a shorter retention. Results are partial until they are given up.
+        if self.maybe_in_bucket.iter().any(|day| !recorded_days.contains(day)) {
+            scenario.note("  discards the partitions that have expired since the backup".to_owned());
+            scenario.request("the expired partitions are discarded", |scenario| {
+                let body = json!({ "discard": "all" });
+                scenario.deployment.storage().post_json("/cluster/bucket", &body)
+            });
+        }
 
         for (id, lost) in &at_loss.traces {
             let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
