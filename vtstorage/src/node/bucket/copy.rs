@@ -65,7 +65,10 @@ impl NodeBucket {
         }
         self.engine.hit(Failpoint::BucketCompared)?;
         let digest = |slot: Slot| (slot.0, here.get(&slot).copied().unwrap_or_default());
-        let later = self.engine.days_before(home.now.facts.final_before);
+        // The move skips all days up to the earliest that a node reports, within the bound with which it began. So all of these
+        // must be looked at, also those that are no longer final because retention rules were set since.
+        let skipped_before = home.now.days.moving().map_or(u32::MAX, |moving| moving.next_day);
+        let later = self.engine.days_before(skipped_before);
         let copied = Copied {
             node,
             generation,

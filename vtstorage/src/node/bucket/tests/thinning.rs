@@ -71,6 +71,31 @@ async fn days_that_are_not_due_move_whole_and_no_trace_is_cut_between_disk_and_b
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rules_that_are_set_during_a_move_do_not_make_it_skip_days_with_spans() {
+    let root = tempfile::tempdir().unwrap();
+    let mut store = Store::filled(root.path(), "0s").await;
+    let bucket = store.node.bucket.clone().unwrap();
+    let deadline = Instant::now() + PATIENCE;
+    let moving = loop {
+        assert!(Instant::now() < deadline, "the move of the first day has not begun");
+        store.node.lead(&bucket, &mut store.memory).await.unwrap();
+        match store.engine.bucket_days().moving() {
+            Some(moving) if moving.day == FIRST => break moving.clone(),
+            _ => sleep(Duration::from_millis(20)).await,
+        }
+        let Memory { closing, swept, .. } = &mut store.memory;
+        store.node.close_if_due(&bucket, closing).await.unwrap();
+        store.node.take_part(&bucket, swept).await.unwrap();
+    };
+    assert!(moving.next_day > NEWEST_MOVED, "{moving:?}");
+
+    store.order(rules(4)).await;
+    store.node.take_part(&bucket, &mut store.memory.swept).await.unwrap();
+    assert_eq!(store.engine.bucket_days().moved_before, FIRST + 1);
+    store.check().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rules_find_the_traces_of_a_tenant_that_has_the_day_in_its_bin() {
     let root = tempfile::tempdir().unwrap();
     let mut store = Store::moved(root.path()).await;
