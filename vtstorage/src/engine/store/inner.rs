@@ -214,7 +214,8 @@ impl StoreInner {
             let (editions, mut view) = (self.editions.get(), self.heads.view());
             if Arc::ptr_eq(&editions, &self.editions.get()) {
                 view.keep_from(self.moved.days().on_disks_from);
-                if self.has_editions(&editions) {
+                // A store that has never kept a span has no downsampled copy. That sight must then be empty, not the full copy.
+                if sight == Sight::Thinned || self.has_editions(&editions) {
                     view.keep_editions(editions, sight);
                 }
                 return view;

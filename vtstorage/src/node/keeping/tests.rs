@@ -316,6 +316,32 @@ async fn a_day_that_is_judged_in_portions_comes_to_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_downsampled_partition_of_a_store_may_keep_no_span() {
+    let dir = tempfile::tempdir().unwrap();
+    let keeper = open(dir.path(), Failpoints::default());
+    let is_dropped = |trace: &u64| {
+        day_of(*trace) == DAY
+            && !has_failed(*trace)
+            && !is_over_midnight(*trace)
+            && !is_in_sample(&trace_id(*trace), ONE_IN)
+    };
+    let trace = (0..TRACES).find(is_dropped).unwrap();
+    let spans: Vec<Span> = (0..3).map(|number| span(trace, number)).collect();
+    write(&keeper.engine, TenantId(0), &spans).await.unwrap();
+    keeper.engine.force_flush().await.unwrap();
+    keeper.order(KeepOrder::SetRules(Some(keep_rules()))).await.unwrap();
+
+    for _ in 0..5 {
+        lead(&keeper).await;
+        keeper.step().await.unwrap();
+    }
+
+    let downsampled = keeper.engine.keeping().days[&DAY];
+    assert_eq!((downsampled.spans_before, downsampled.spans_after), (3, 0));
+    assert!(seen(&keeper.engine).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_span_is_lost_or_doubled_whatever_the_step() {
     async fn thin_for_good(keeper: &NodeKeeper) -> Result<(), WriteError> {
         settle(keeper).await?;
