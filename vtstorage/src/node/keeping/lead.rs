@@ -61,8 +61,11 @@ impl NodeKeeper {
     pub(super) fn steps(&self, now: &Agreed) -> [Option<KeepChange>; 2] {
         let (keeping, facts) = (&now.keeping, &now.facts);
         // The clock has to say so, too: a new cluster without recent spans begins with an earlier day.
-        if keeping.to_reopen(self.engine.now().latest.day()).is_some() {
-            return [Some(KeepChange::Reopen), None];
+        if let Some(first_open) = keeping.to_reopen(self.engine.now().latest.day()) {
+            // A running move passes over the empty partitions after its own. If they became writable now, queries would miss
+            // their spans and the disks would release them. When the move has ended, tiering is rewound first.
+            let may_reopen = self.ledger.end_of_running_move(now).is_none_or(|end| end <= first_open);
+            return [may_reopen.then_some(KeepChange::Reopen), None];
         }
         let finish = days_to_finish(now).find(|day| self.ledger.may_finish(now, *day));
         // A store that was alone may have thinned days that its cluster does not know of yet.

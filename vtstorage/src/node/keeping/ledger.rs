@@ -88,6 +88,15 @@ impl Ledger {
         trash_period(self.node().and_then(ClusterNode::state).as_deref(), &self.engine)
     }
 
+    /// The first partition that the running move to the bucket does not cover.
+    pub(super) fn end_of_running_move(&self, now: &Agreed) -> Option<u32> {
+        let bucket = match &now.state {
+            Some(state) => state.bucket.clone(),
+            None => self.engine.bucket_days(),
+        };
+        bucket.moving().map(|moving| moving.next_day)
+    }
+
     /// `None` while there is no cluster.
     pub(super) fn agreed(&self) -> Option<Agreed> {
         let Some(node) = self.node() else {

@@ -4,6 +4,7 @@ use super::*;
 use crate::engine::store::DiskSpace;
 use crate::engine::store::testing::find_damaged;
 use crate::node::snapshots::{Kind, Snapshots, restore};
+use common::cluster::{BucketDays, BucketJob, BucketTask, Moving};
 use common::cluster::{ErasureId, ErasureOrder};
 use common::erasure::{ErasureList, ListedSpan, Target, sha256};
 
@@ -176,4 +177,43 @@ async fn days_that_a_wrong_clock_has_thinned_are_whole_and_open_again() {
     assert_eq!(BOTH.map(|day| stored(&keeper, day)), [(true, false); 2]);
     write(&keeper.engine, TenantId(0), &[span(1, 7)]).await.unwrap();
     assert_eq!(seen(&keeper.engine).len(), expected(&[]).len() + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partitions_are_not_reopened_while_a_move_passes_over_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let keeper = filled(dir.path()).await;
+    settle(&keeper).await.unwrap();
+    let closed_before = keeper.engine.keeping().closed_before();
+    keeper.engine.shutdown().await.unwrap();
+    drop(keeper);
+    let corrected_clock = Environment {
+        now: Arc::new(|| UnixNanos(u64::from(DAY) * NANOS_PER_DAY)),
+        ..environment()
+    };
+    let keeper = open_in(dir.path(), corrected_clock);
+    keeper.engine.keep_from(0, Some(DAY));
+    let moving = Moving {
+        day: DAY - 2,
+        awaited: Default::default(),
+        runs: Vec::new(),
+        digests: Default::default(),
+        differing: SlotSet::new(),
+        next_day: closed_before,
+    };
+    let job = BucketJob {
+        erasure: 0,
+        task: BucketTask::Move(moving),
+    };
+    keeper.engine.follow_bucket(Arc::new(BucketDays {
+        job: Some(job),
+        ..BucketDays::default()
+    }));
+
+    lead(&keeper).await;
+    assert_eq!(keeper.engine.keeping().closed_before(), closed_before);
+
+    keeper.engine.follow_bucket(Arc::default());
+    lead(&keeper).await;
+    assert!(keeper.engine.keeping().closed_before() <= DAY);
 }
