@@ -5,3 +5,4 @@ mod in_cluster;
 mod killed;
 mod lost_replicas;
 mod recovered;
+mod rules_during_move;
