@@ -3,7 +3,7 @@
 use super::memory::Memory;
 use super::{CostMeter, PartialMark, QueryError, SharedMemory, Usage};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -84,28 +84,68 @@ impl ThinnedMark {
 
 /// Shared by everything that works on one query. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct QueryContext(Arc<Limits>);
+pub struct QueryContext(Arc<Limits>, Option<Arc<MemoryScope>>);
+
+/// The memory that was reserved through a [scoped](QueryContext::scoped) context and not released yet.
+#[derive(Debug)]
+struct MemoryScope {
+    outer: QueryContext,
+    bytes: AtomicUsize,
+}
+
+impl MemoryScope {
+    fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
+        // A rejected reservation counts against the query too, so it is recorded first.
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.outer.reserve(bytes, what)
+    }
+
+    fn release(&self, bytes: usize) {
+        let subtract = |held: usize| Some(held.saturating_sub(bytes));
+        if let Ok(held) = self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract) {
+            self.outer.release(held.min(bytes));
+        }
+    }
+}
+
+impl Drop for MemoryScope {
+    fn drop(&mut self) {
+        self.release(usize::MAX);
+    }
+}
 
 impl QueryContext {
     /// A query that must finish within `timeout` and hold at most `memory_limit` bytes at a time.
     pub fn new(timeout: Duration, memory_limit: usize) -> Self {
         let memory = Memory::new(memory_limit, None);
-        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)))
+        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)), None)
     }
 
     /// The same with memory that is taken from what all queries share, at most `memory_limit` of it and what one query may.
     pub fn sharing(timeout: Duration, memory_limit: usize, shared: Arc<SharedMemory>) -> Self {
         let memory = Memory::new(memory_limit.min(shared.per_query()), Some(shared));
-        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)))
+        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)), None)
     }
 
     /// A part of the query, such as one of several plans: it has the deadline and the memory of the whole, ends with it,
     /// and can be cancelled alone.
     pub fn part(&self) -> Self {
-        Self(Arc::new(Limits {
+        let limits = Limits {
             whole: Some(self.clone()),
             ..Limits::new(self.0.started, self.0.timeout, Memory::new(self.0.memory.limit, None))
-        }))
+        };
+        Self(Arc::new(limits), self.1.clone())
+    }
+
+    /// The same query, as a guard for memory: everything that is reserved through the returned context, its clones and its parts is
+    /// released when the last of them is dropped. It never releases more than was reserved through it.
+    #[must_use]
+    pub fn scoped(&self) -> Self {
+        let scope = MemoryScope {
+            outer: self.clone(),
+            bytes: AtomicUsize::new(0),
+        };
+        Self(self.0.clone(), Some(Arc::new(scope)))
     }
 
     /// For work that no client limits (tests, maintenance).
@@ -172,12 +212,18 @@ impl QueryContext {
     /// Accounts `bytes` more; `what` names the work for the error. It never waits: where memory is short, the query's threads do
     /// when they [give way](crate::schedule::give_way) next.
     pub fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
-        self.whole().memory.reserve(bytes, what)
+        match &self.1 {
+            Some(scope) => scope.reserve(bytes, what),
+            None => self.whole().memory.reserve(bytes, what),
+        }
     }
 
     /// Gives back what [`Self::reserve`] took.
     pub fn release(&self, bytes: usize) {
-        self.whole().memory.release(bytes);
+        match &self.1 {
+            Some(scope) => scope.release(bytes),
+            None => self.whole().memory.release(bytes),
+        }
     }
 
     /// Whether the query has grown while memory is short, so that older ones go first.
@@ -351,6 +397,24 @@ mod tests {
         for end in [first, next, query.check().unwrap_err()] {
             assert!(matches!(end, QueryError::DeadlineExceeded(_)), "{end}");
         }
+    }
+
+    #[test]
+    fn a_scope_releases_its_own_reservations_and_no_others() {
+        let query = QueryContext::new(Duration::from_secs(60), 100);
+        query.reserve(10, "outside").unwrap();
+        let scope = query.scoped();
+        let nested = scope.part().scoped();
+        scope.reserve(20, "in the scope").unwrap();
+        assert!(nested.reserve(90, "too much").is_err());
+        assert_eq!(query.memory_used(), 120);
+        drop(nested);
+        assert_eq!(query.memory_used(), 30);
+        scope.release(25);
+        assert_eq!(query.memory_used(), 10);
+        scope.part().reserve(5, "in a part").unwrap();
+        drop(scope);
+        assert_eq!(query.memory_used(), 10);
     }
 
     #[test]
