@@ -38,15 +38,21 @@ pub(super) fn start(query: Query) -> Result<PartStream, QueryError> {
 }
 
 /// The same of a query that nobody waits for, whatever its shape.
-pub(super) fn start_in_background(query: Query) -> Result<PartStream, QueryError> {
+pub(super) fn start_in_background(mut query: Query) -> Result<PartStream, QueryError> {
     query.context.check()?;
     query.plan.check()?;
     let task = Task::new(&query.plan)?;
-    let (parts, answer) = stream::channel(query.context.clone());
     let (pool, context, tenant) = (query.pool.clone(), query.context.clone(), query.tenant());
+    // The plans of a request share one memory budget, and a request may continue after one of them has failed or was cancelled.
+    query.context = context.scoped();
+    let (parts, answer) = stream::channel(query.context.clone());
     let (query, parts) = (Arc::new(query), Arc::new(parts));
     pool.run(tenant, &context, move || {
         let outcome = execute(&query, &parts, task);
+        if outcome.is_err() {
+            // The stream keeps the scope alive, and the caller may start its next plan before it drops the stream.
+            query.context.release(usize::MAX);
+        }
         // Whoever sees the end may close the store.
         drop(query);
         parts.end(outcome.map_err(QueryError::from));

@@ -344,9 +344,10 @@ fn calls_whose_callers_are_not_stored_take_memory_of_the_query() {
     assert_eq!(enough.memory_used(), 0);
     let small = QueryContext::new(Duration::from_secs(60), 1_000);
     assert!(matches!(
-        answer(&calls, &view, small),
+        answer(&calls, &view, small.clone()),
         Err(QueryError::OverBudget { .. })
     ));
+    assert_eq!(small.memory_used(), 0, "a failed plan releases its reservations");
 }
 
 #[test]
