@@ -8,7 +8,7 @@ use crate::engine::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::engine::error::StorageError;
 use crate::engine::rows::SupersededRows;
 use common::ids::{Epoch, TenantId};
-use common::query::Groups;
+use std::any::Any;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -123,25 +123,24 @@ impl StoredBlock {
         self.summary.epoch
     }
 
-    /// What a query found in the block, if the same was asked before and is still kept. A question is a hash of all that the answer
-    /// depends on.
-    pub fn found(&self, question: u128) -> Option<Arc<Groups>> {
-        match self.chunks.pages()?.get(self.id, Self::key(question)) {
-            Some(Cached::Groups(groups)) => Some(groups),
+    /// A value that an earlier query computed from the block, if it is still cached. `key` is a hash of all other inputs of the value.
+    pub fn cached<T: Any + Send + Sync>(&self, key: u128) -> Option<Arc<T>> {
+        match self.chunks.pages()?.get(self.id, Self::page_key(key)) {
+            Some(Cached::Computed(value, _)) => value.downcast().ok(),
             _ => None,
         }
     }
 
-    /// Keeps what a query found in the block.
-    pub fn keep(&self, question: u128, groups: Arc<Groups>) {
+    /// Caches a value that was computed from the block and takes `bytes` of memory.
+    pub fn cache<T: Any + Send + Sync>(&self, key: u128, value: Arc<T>, bytes: usize) {
         if let Some(pages) = self.chunks.pages() {
-            pages.insert(self.id, Self::key(question), Cached::Groups(groups));
+            pages.insert(self.id, Self::page_key(key), Cached::Computed(value, bytes));
         }
     }
 
-    fn key(question: u128) -> PageKey {
-        PageKey::Groups {
-            question: [question as u64, (question >> 64) as u64],
+    fn page_key(key: u128) -> PageKey {
+        PageKey::Computed {
+            key: [key as u64, (key >> 64) as u64],
         }
     }
 

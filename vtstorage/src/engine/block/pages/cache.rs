@@ -9,10 +9,10 @@ use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::codec::Unpacker;
 use crate::engine::numbers::Numbers;
 use crate::engine::rows::{RankedRows, Texts};
-use common::query::Groups;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
+use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,8 +39,8 @@ pub(in crate::engine::block) enum Cached {
     Rows(Arc<RankedRows>),
     /// The first value of each page of a segment
     Firsts(Arc<[u32]>),
-    /// What a query found
-    Groups(Arc<Groups>),
+    /// A value that a query computed from the block, and its size in bytes
+    Computed(Arc<dyn Any + Send + Sync>, usize),
     Weights(Arc<BlockWeights>),
     GroupWeights(Arc<GroupWeights>),
 }
@@ -68,8 +68,8 @@ pub(in crate::engine::block) enum PageKey {
     Minutes { first_row: u32 },
     /// The minutes at whose very beginning spans of such a tenant start
     MinutesBegun { first_row: u32 },
-    /// What a query found, by a hash of all that it asked
-    Groups { question: [u64; 2] },
+    /// A value that a query computed, by a hash of all its inputs
+    Computed { key: [u64; 2] },
     /// Whose its bytes are
     Weights,
     /// The same as a query found it, by a hash of all that it asked
@@ -91,7 +91,7 @@ impl Weighter<(BlockId, PageKey), Cached> for BySize {
             Cached::Numbers(numbers) => numbers.size(),
             Cached::AllTexts(texts) => texts.size(),
             Cached::Rows(rows) => rows.size(),
-            Cached::Groups(groups) => groups.memory_bytes(),
+            Cached::Computed(_, bytes) => *bytes,
             Cached::Weights(weights) => weights.size(),
             Cached::GroupWeights(weights) => weights.size(),
         };

@@ -2,11 +2,11 @@
 //! parent's row.
 
 use super::{BlockRows, nested};
-use crate::engine::block::header::Field;
+use crate::engine::block::header::{ColumnData, Field};
 use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
 use crate::engine::rows::{RankedRows, RowSet};
-use common::ids::{TenantId, TraceId};
+use common::ids::{SpanId, TenantId, TraceId};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -22,6 +22,31 @@ impl BlockRows<'_> {
     /// The traces of a tenant by the hashes of their ids, with their rows.
     pub fn traces(&mut self, tenant: TenantId) -> Result<Vec<(TraceId, Range<u32>)>, StorageError> {
         nested::traces_of_tenant(self.block, &mut self.pages, tenant)
+    }
+
+    /// When the earliest span of each of [`Self::traces`] starts, in nanoseconds.
+    pub fn trace_start_times(&mut self, tenant: TenantId) -> Result<Vec<u64>, StorageError> {
+        let header = self.header();
+        let mut starts = Vec::new();
+        if let Some(rows) = header.tenants.iter().find(|rows| rows.tenant == tenant.0) {
+            let traces = rows.first_trace..rows.first_trace + rows.traces;
+            self.pages().ints(&header.columns.trace.start, traces, &mut starts)?;
+        }
+        for start in &mut starts {
+            *start = start.wrapping_add(header.min_start);
+        }
+        Ok(starts)
+    }
+
+    /// The parent id of each row of [`Self::with_outer_parents`], in row order.
+    pub fn outer_parent_ids(&mut self) -> Result<Vec<SpanId>, StorageError> {
+        let columns = &self.header().columns.spans.columns;
+        let column = columns.iter().find(|column| column.field == Field::OuterParent);
+        let Some(ColumnData::Fixed(stream)) = column.map(|column| &column.data) else {
+            return Ok(Vec::new());
+        };
+        let bytes = self.pages().fixed(stream, 0..stream.count)?;
+        Ok(bytes.as_chunks::<8>().0.iter().map(|id| SpanId(*id)).collect())
     }
 
     pub fn parent_places(&mut self) -> Result<Parents, StorageError> {

@@ -58,12 +58,13 @@ impl Question {
 impl BlockQuestion<'_> {
     /// The calls, if they are kept.
     pub(super) fn answer(&self) -> Option<Groups> {
-        self.block.found(self.hash).map(|groups| (*groups).clone())
+        self.block.cached::<Groups>(self.hash).map(|groups| (*groups).clone())
     }
 
     pub(super) fn keep(&self, groups: &Groups) {
         if groups.memory_bytes() <= MOST_BYTES {
-            self.block.keep(self.hash, Arc::new(groups.clone()));
+            self.block
+                .cache(self.hash, Arc::new(groups.clone()), groups.memory_bytes());
         }
     }
 }
