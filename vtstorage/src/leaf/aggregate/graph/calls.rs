@@ -1,7 +1,7 @@
 //! Calls by group, and what they add to the states of their groups.
 
 use super::spans::{Fact, Spans};
-use super::values::{NOTHING, UNKNOWN};
+use super::values::{NOTHING, UNKNOWN, Values};
 use crate::leaf::aggregate::accumulator::Accumulator;
 use crate::leaf::aggregate::grouping::Grouping;
 use common::query::KeyList;
@@ -12,7 +12,8 @@ use hashbrown::HashMap;
 /// The calls between some spans.
 pub(super) struct Calls<'s> {
     what: &'s GraphQuery,
-    spans: &'s Spans,
+    /// The values that the codes of the spans refer to
+    values: &'s Values,
     /// By the numbers of the parts of their keys
     groups: HashMap<Box<[u32]>, u32>,
     keys: KeyList,
@@ -29,10 +30,10 @@ struct CountedCall {
 }
 
 impl<'s> Calls<'s> {
-    pub(super) fn new(what: &'s GraphQuery, spans: &'s Spans) -> Self {
+    pub(super) fn new(what: &'s GraphQuery, values: &'s Values) -> Self {
         Self {
             what,
-            spans,
+            values,
             groups: HashMap::new(),
             keys: KeyList::default(),
             calls: Vec::new(),
@@ -41,16 +42,16 @@ impl<'s> Calls<'s> {
         }
     }
 
-    /// Adds a call, if it counts. `number` says which span is in a place of the trace.
-    pub(super) fn add(&mut self, call: &Call, number: impl Fn(u32) -> usize) {
-        let spans = self.spans;
-        let (client, server) = (call.client.map(&number), call.server.map(&number));
-        let fact = |span: Option<usize>| span.and_then(|span| spans.facts.get(span).copied());
+    /// Adds a call, if it counts. `locate` gives the list and the number of the span at a place of the trace.
+    pub(super) fn add<'l>(&mut self, call: &Call, locate: impl Fn(u32) -> Option<(&'l Spans, usize)>) {
+        let client = call.client.and_then(&locate);
+        let server = call.server.and_then(&locate);
+        let fact = |span: Option<(&Spans, usize)>| span.and_then(|(spans, span)| spans.facts.get(span).copied());
         let (of_client, of_server) = (fact(client), fact(server));
         let Some(of_call) = of_server.or(of_client).filter(|fact| fact.counts) else {
             return;
         };
-        let node = |span: Option<usize>| span.and_then(|span| spans.nodes.get(span));
+        let node = |span: Option<(&'l Spans, usize)>| span.and_then(|(spans, span)| spans.nodes.get(span));
         let names = match (node(client), node(server)) {
             (Some(client), Some(server)) => [client.service, server.service],
             (Some(client), None) => [client.service, client.peer],
@@ -67,7 +68,8 @@ impl<'s> Calls<'s> {
                 Side::Server => server,
                 Side::Call => server.or(client),
             };
-            self.key.push(span.map_or(NOTHING, |span| spans.key(number, span)));
+            self.key
+                .push(span.map_or(NOTHING, |(spans, span)| spans.key(number, span)));
         }
         let group = self.group(call);
         let server_time = of_call.duration;
@@ -99,7 +101,7 @@ impl<'s> Calls<'s> {
         }
         let group = self.keys.len() as u32;
         self.groups.insert(self.key.as_slice().into(), group);
-        let values = &self.spans.values;
+        let values = self.values;
         self.keys.push_with(|bytes| {
             for (place, code) in self.key.iter().enumerate() {
                 match place {

@@ -1,63 +1,88 @@
-//! The service graph of the stored spans. Most traces lie whole in one block, where a span knows its parent's row: their calls are
-//! found block by block. Traces with spans in several blocks, or in heads, are put together first (`whole`).
+//! The service graph of the stored spans.
+//!
+//! A call belongs to the source (a block, or all heads together) that holds the span that stands for it. The calls of a block therefore
+//! depend only on the block and on its *partners*, the sources that hold other *fragments* of its traces. They are cached under a key that
+//! names the partners, so a late span, a merge or an erasure invalidates only the blocks whose traces it touches.
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `directory` | Lists the traces of a source by hash |
+//! | `neighbors`, `partners` | Find the partners of each source: among the blocks that are close in time, and then in the trace index |
+//! | `local` | Finds the calls of traces that are complete within a block |
+//! | `batch`, `fragments`, `join` | Join the split traces of a few blocks at a time, within a memory budget |
+//! | `cache` | Keys of cached results |
+//! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the columns that calls depend on, and group the calls |
 
+mod batch;
+mod cache;
 mod calls;
-mod kept;
+mod directory;
+mod fragments;
+mod join;
 mod links;
+mod local;
+mod neighbors;
+mod partners;
 mod peers;
 mod shared_ids;
 mod spans;
 #[cfg(test)]
 mod tests;
 mod values;
-mod whole;
 
 use super::CachedBlocks;
 use super::accumulator::Accumulator;
-use crate::engine::block::{BlockId, BlockRows, Parents, StoredBlock};
+use crate::engine::block::{Caching, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{RowSet, RowSource as _};
 use crate::leaf::fanout;
 use crate::leaf::query::Query;
-use calls::Calls;
+use cache::CacheKeys;
 use common::query::Groups;
-use common::query::graph::{GraphQuery, Pairing, Parent};
-use common::schedule::give_way;
-use hashbrown::{HashMap, HashSet};
-use kept::Question;
+use common::query::graph::GraphQuery;
+use directory::TraceDirectory;
 use parking_lot::Mutex;
-use spans::Spans;
-use std::ops::{ControlFlow, Range};
+use partners::{Partners, SourceId};
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use whole::Whole;
-
-/// Names a block within a store.
-type BlockKey = (u32, BlockId);
 
 /// Traces whose calls are found between pauses.
 const TRACES_PER_TURN: usize = 1 << 12;
 
+/// About how many bytes of columns are read, by the size of a small one.
+const COLUMNS: usize = 8;
+
+/// Names the work in errors about memory.
+const PURPOSE: &str = "finding calls between services";
+
 /// The groups of the calls that match the plan, and how much memory was reserved for them.
 pub(in crate::leaf) fn service_graph(query: &Arc<Query>, what: &GraphQuery) -> Result<(Groups, usize), StorageError> {
-    let (whole, apart) = Whole::new(query, what)?;
-    let mut first = Accumulator::of(what.empty_groups(), what.new_states());
-    whole.add_to(&mut first)?;
     let blocks = query.blocks_within()?;
-    let work = Arc::new(RunningGraph {
+    let heads = Arc::new(TraceDirectory::from_heads(query));
+    let graph = Arc::new(RunningGraph {
         query: query.clone(),
         what: what.clone(),
-        question: Question::new(query, what)?,
-        cached: CachedBlocks::new(&blocks, COLUMNS + what.by.len()),
-        blocks,
-        apart,
-        idle: Mutex::new(vec![first]),
+        keys: CacheKeys::new(query, what)?,
+        partners: Partners::find(query, &heads)?,
+        heads,
+        idle: Mutex::default(),
     });
-    let (shared, parts) = (work.clone(), work.blocks.len());
-    fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| shared.part(part))?;
-    let mut done = std::mem::take(&mut *work.idle.lock()).into_iter();
-    let mut all = done
-        .next()
-        .unwrap_or_else(|| Accumulator::of(what.empty_groups(), what.new_states()));
+
+    let page_caching = CachedBlocks::new(&blocks, COLUMNS + what.by.len());
+    let shared = graph.clone();
+    let numbered = blocks.into_iter().enumerate().collect();
+    let pending = map_in_parallel(query, numbered, move |(number, block)| {
+        shared.add_without_join(&block, page_caching.caching(number))
+    })?;
+    let mut pending: Vec<SourceId> = pending.into_iter().flatten().collect();
+    // Blocks that are close in time share most of their partners.
+    pending.sort_by_key(|source| graph.partners.block(*source).map(|block| block.summary.max_start));
+    if query.heads_within().next().is_some() {
+        pending.push(SourceId::HEADS);
+    }
+    batch::add_calls(&graph, &pending)?;
+
+    let mut done = std::mem::take(&mut *graph.idle.lock()).into_iter();
+    let mut all = done.next().unwrap_or_else(|| graph.new_accumulator());
     for other in done {
         all.merge(other)?;
     }
@@ -65,137 +90,103 @@ pub(in crate::leaf) fn service_graph(query: &Arc<Query>, what: &GraphQuery) -> R
     Ok(all.into_groups())
 }
 
-/// About how many bytes of columns are read, by the size of a small one.
-const COLUMNS: usize = 8;
-
-/// Counting calls block by block.
+/// The state that all threads of one query share.
 struct RunningGraph {
     query: Arc<Query>,
     what: GraphQuery,
-    question: Question,
-    blocks: Vec<Arc<StoredBlock>>,
-    cached: CachedBlocks,
-    /// The first rows of traces that do not lie in one block only
-    apart: HashMap<BlockKey, HashSet<u32>>,
-    /// What threads know that are not at work
+    keys: CacheKeys,
+    partners: Partners,
+    heads: Arc<TraceDirectory>,
+    /// Partial totals that no thread is using
     idle: Mutex<Vec<Accumulator>>,
 }
 
+/// The calls that belong to one source.
+struct SourceCalls {
+    groups: Accumulator,
+    /// Some call stands for several
+    has_weights: bool,
+    /// False if a block that they depend on could not be read
+    is_complete: bool,
+}
+
 impl RunningGraph {
-    fn part(&self, part: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(block) = self.blocks.get(part) else {
-            return Ok(ControlFlow::Break(()));
-        };
-        let apart = self.apart.get(&(block.day, block.id));
-        let asked = self.question.of(&self.query, block, apart);
-        let found = match asked.answer() {
-            Some(groups) => self.of_groups(groups),
-            None => {
-                let mut found = self.of_groups(self.what.empty_groups());
-                let has_weights = self.query.read_block_with(block, self.cached.caching(part), |rows| {
-                    self.add(&mut found, rows, apart).map(Some)
-                })?;
-                self.query.context.thinned().set_if(has_weights == Some(true));
-                // Kept calls would not say that they are estimates, and a thinned block is soon read.
-                if has_weights == Some(false) {
-                    asked.keep(found.groups());
-                }
-                found
+    /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs a join.
+    fn add_without_join(&self, block: &StoredBlock, caching: Caching) -> Result<Option<SourceId>, StorageError> {
+        let key = self.keys.calls(&self.query, block, &self.partners);
+        if let Some(groups) = key.and_then(|key| block.cached::<Groups>(key)) {
+            self.add_to_total(Accumulator::of(Groups::clone(&groups), self.what.new_states()))?;
+            return Ok(None);
+        }
+        if let Some(source) = self.partners.id_of(block) {
+            return Ok(Some(source));
+        }
+        let mut calls = self.new_source_calls();
+        calls.is_complete = self.query.read_block_with(block, caching, |rows| {
+            if let Some(counting) = local::counting_rows(&self.query, rows)? {
+                local::add_calls(self, rows, &counting, &mut calls)?;
             }
-        };
+            Ok(true)
+        })?;
+        self.finish_source(Some(block), calls)?;
+        Ok(None)
+    }
+
+    /// Caches the calls of a block, or of the heads without one, and adds them to the total.
+    fn finish_source(&self, block: Option<&StoredBlock>, calls: SourceCalls) -> Result<(), StorageError> {
+        self.query.context.thinned().set_if(calls.has_weights);
+        // Cached calls would not say that they are estimates, and a downsampled block is read quickly.
+        if calls.is_complete
+            && !calls.has_weights
+            && let Some(block) = block
+            && let Some(key) = self.keys.calls(&self.query, block, &self.partners)
+        {
+            cache::store_calls(block, key, calls.groups.groups());
+        }
+        self.add_to_total(calls.groups)
+    }
+
+    fn add_to_total(&self, calls: Accumulator) -> Result<(), StorageError> {
         let idle = self.idle.lock().pop();
-        let mut all = idle.unwrap_or_else(|| self.of_groups(self.what.empty_groups()));
-        all.merge(found)?;
-        all.account(&self.query.context)?;
-        self.idle.lock().push(all);
+        let mut total = idle.unwrap_or_else(|| self.new_accumulator());
+        total.merge(calls)?;
+        total.account(&self.query.context)?;
+        self.idle.lock().push(total);
+        Ok(())
+    }
+
+    fn new_accumulator(&self) -> Accumulator {
+        Accumulator::of(self.what.empty_groups(), self.what.new_states())
+    }
+
+    fn new_source_calls(&self) -> SourceCalls {
+        SourceCalls {
+            groups: self.new_accumulator(),
+            has_weights: false,
+            is_complete: true,
+        }
+    }
+}
+
+/// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
+fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
+    query: &Query,
+    items: Vec<I>,
+    work: impl Fn(I) -> Result<T, StorageError> + Send + Sync + 'static,
+) -> Result<Vec<T>, StorageError> {
+    let count = items.len();
+    let queue = Mutex::new(items.into_iter().enumerate());
+    let results = Arc::new(Mutex::new(Vec::with_capacity(count)));
+    let shared = results.clone();
+    fanout::for_each(&query.pool, query.pool.threads(), count, move |_| {
+        let next = queue.lock().next();
+        if let Some((number, item)) = next {
+            let result = work(item)?;
+            shared.lock().push((number, result));
+        }
         Ok(ControlFlow::Continue(()))
-    }
-
-    fn of_groups(&self, groups: Groups) -> Accumulator {
-        Accumulator::of(groups, self.what.new_states())
-    }
-
-    /// Adds the calls of a block, and tells whether any had a weight.
-    fn add(
-        &self,
-        all: &mut Accumulator,
-        rows: &mut BlockRows<'_>,
-        apart: Option<&HashSet<u32>>,
-    ) -> Result<bool, StorageError> {
-        let query = &self.query;
-        let counting = query.filter.select(rows, query.tenant(), &[query.range()])?;
-        let Some(counting) = counting.filter(|counting| !counting.is_empty()) else {
-            return Ok(false);
-        };
-        query.count_block();
-        query.count_rows(rows);
-        let parents = rows.parent_places()?;
-        let traces = traces_with(&parents, &counting, |first| {
-            apart.is_none_or(|apart| !apart.contains(&first))
-        });
-        let mut want = RowSet::empty(rows.rows());
-        traces.iter().for_each(|trace| want.insert_range(trace.clone()));
-        let bytes = want.count() as usize * (Spans::SPAN_BYTES + self.what.by.len() * size_of::<u32>());
-        query.context.reserve(bytes, "finding calls between services")?;
-        let places = places_of(&parents, rows, &traces)?;
-        let mut spans = Spans::new(&self.what);
-        let linking = rows.links_to_others()?;
-        let added = spans.add(rows, &want, &places, &linking);
-        let separated = added.and_then(|()| shared_ids::separate(&mut spans.nodes, rows, &traces));
-        let found = separated.and_then(|()| {
-            spans.mark_counting(&want, &counting);
-            find(&self.what, &spans, &traces, all)
-        });
-        query.context.release(bytes);
-        found
-    }
-}
-
-/// The rows of each trace that has a row that counts, of those whose first row is wanted.
-fn traces_with(parents: &Parents, counting: &RowSet, is_wanted: impl Fn(u32) -> bool) -> Vec<Range<u32>> {
-    let (mut traces, mut start) = (Vec::new(), 0);
-    let mut counting = counting.iter();
-    let mut next = counting.next();
-    for end in parents.traces.iter() {
-        let end = end as u32;
-        if next.is_some_and(|row| row < end) {
-            if is_wanted(start) {
-                traces.push(start..end);
-            }
-            while next.is_some_and(|row| row < end) {
-                next = counting.next();
-            }
-        }
-        if next.is_none() {
-            break;
-        }
-        start = end;
-    }
-    traces
-}
-
-/// Where the parents are of all spans of some traces.
-fn places_of(parents: &Parents, rows: &mut BlockRows<'_>, traces: &[Range<u32>]) -> Result<Vec<Parent>, StorageError> {
-    let outer = rows.with_outer_parents()?;
-    let place = |row: u32| match parents.places.get(row as usize) {
-        Some(place @ 1..) => Parent::At(place as u32 - 1),
-        _ if outer.as_ref().is_some_and(|outer| outer.rows().contains(row)) => Parent::Missing,
-        _ => Parent::None,
-    };
-    Ok(traces.iter().cloned().flatten().map(place).collect())
-}
-
-/// Adds the calls of traces whose spans lie side by side, and tells whether any had a weight.
-fn find(what: &GraphQuery, spans: &Spans, traces: &[Range<u32>], all: &mut Accumulator) -> Result<bool, StorageError> {
-    let (mut pairing, mut calls) = (Pairing::default(), Calls::new(what, spans));
-    let mut first = 0;
-    for (number, trace) in traces.iter().enumerate() {
-        if number % TRACES_PER_TURN == 0 {
-            give_way()?;
-        }
-        let nodes = spans.nodes.get(first..first + trace.len()).unwrap_or_default();
-        pairing.each_call(nodes, |call| calls.add(&call, |place| first + place as usize));
-        first += trace.len();
-    }
-    Ok(calls.add_to(all))
+    })?;
+    let mut results = std::mem::take(&mut *results.lock());
+    results.sort_unstable_by_key(|(number, _)| *number);
+    Ok(results.into_iter().map(|(_, result)| result).collect())
 }

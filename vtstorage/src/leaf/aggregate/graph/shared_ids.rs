@@ -45,7 +45,7 @@ pub(super) fn separate(
 }
 
 /// The ids of the wanted rows, one after the other.
-fn ids(rows: &mut BlockRows<'_>, want: &RowSet) -> Result<Vec<SpanId>, StorageError> {
+pub(super) fn ids(rows: &mut BlockRows<'_>, want: &RowSet) -> Result<Vec<SpanId>, StorageError> {
     let members = Members::new(want);
     let mut ids = vec![SpanId::default(); members.len];
     if let Some(Loaded {

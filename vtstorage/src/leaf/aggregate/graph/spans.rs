@@ -43,8 +43,10 @@ pub(super) struct Spans {
 }
 
 impl Spans {
-    /// What each takes without keys.
-    pub(super) const SPAN_BYTES: usize = size_of::<Node>() + size_of::<Fact>() + size_of::<Parent>() + 16;
+    /// About what a span takes, including its share of calls.
+    pub(super) fn bytes_per_span(what: &GraphQuery) -> usize {
+        size_of::<Node>() + size_of::<Fact>() + size_of::<Parent>() + 16 + what.by.len() * size_of::<u32>()
+    }
 
     pub(super) fn new(what: &GraphQuery) -> Self {
         let by: Vec<GroupKey> = what.by.iter().map(|by| by.key.clone()).collect();
@@ -123,11 +125,22 @@ impl Spans {
         peers::set(self, first, source, &members)
     }
 
-    /// Notes which of the spans count, all of which are rows of one source.
-    pub(super) fn mark_counting(&mut self, rows: &RowSet, counting: &RowSet) {
-        for (row, fact) in rows.iter().zip(&mut self.facts) {
+    /// Marks the spans that count, from number `first` on. These are the `rows` of one source.
+    pub(super) fn mark_counting(&mut self, first: usize, rows: &RowSet, counting: &RowSet) {
+        for (row, fact) in rows.iter().zip(self.facts.iter_mut().skip(first)) {
             fact.counts = counting.contains(row);
         }
+    }
+
+    /// Switches to the numbers that [`Values::merge`] returned for [`Self::values`], so that spans of several sources can be compared.
+    pub(super) fn recode(&mut self, codes: &[u32]) {
+        let recode = |code: &mut u32| *code = codes.get(*code as usize).copied().unwrap_or_default();
+        for node in &mut self.nodes {
+            recode(&mut node.service);
+            recode(&mut node.peer);
+        }
+        self.keys.iter_mut().flatten().for_each(recode);
+        self.values = Values::new();
     }
 
     /// The number of each row's value; `None` where the source has none.

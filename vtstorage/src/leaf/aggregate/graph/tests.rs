@@ -1,5 +1,7 @@
 //! Calls over heads and blocks against their definition.
 
+mod split_traces;
+
 use crate::leaf::aggregate::tests::{comparable, groups};
 use crate::leaf::testing::{NOON, filter, single_column, spans};
 use crate::leaf::tests::{Spread, answer, distinct, plan, ranges, some_spans, spreads, view};

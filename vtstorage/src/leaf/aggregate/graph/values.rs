@@ -51,6 +51,11 @@ impl Values {
         code
     }
 
+    /// Adds all values of `other`. Returns their numbers here, indexed by their numbers there.
+    pub(super) fn merge(&mut self, other: &Self) -> Vec<u32> {
+        other.list.iter().map(|bytes| self.code(bytes)).collect()
+    }
+
     pub(super) fn bytes(&self, code: u32) -> &[u8] {
         self.list.get(code as usize)
     }
