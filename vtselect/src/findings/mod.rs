@@ -7,6 +7,7 @@
 //! | Which versions are new? Which errors? | `versions`, `errors` |
 //! | What have the traces of some spans that others have not? Where does their time go? | `whole_traces`, `time_goes`; `alike` finds the others |
 //! | Which spans are slow, and what have they that others have not? Which calls are near a service? | `selections`, `near` |
+//! | Which fields are considered where there are thousands? | `frequent_fields` |
 //! | What is to be said of one trace? | [`trace`] |
 
 mod alike;
@@ -16,6 +17,7 @@ mod change;
 mod course;
 mod errors;
 mod finding;
+mod frequent_fields;
 mod judge;
 mod near;
 mod operation;

@@ -6,6 +6,7 @@
 use super::change::{Share, changes};
 use super::course::Course;
 use super::finding::may_be_cause;
+use super::frequent_fields::count_values;
 use super::judge::Suspect;
 use super::reader::{Reader, failed, longer_than};
 use super::steps::{MINUTE, Steps};
@@ -13,7 +14,7 @@ use super::survey::survey;
 use super::{Operation, Value};
 use crate::query::differences::owned;
 use common::contract::QueryError;
-use common::query::{AttrLevel, Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue, Shape};
+use common::query::{AttrLevel, Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue};
 use common::schedule::give_way;
 use common::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ pub(super) fn parts(
         selection: troubled(courses, found),
         time: Some(steps.bucket()),
     };
-    let groups = reader.groups(steps.all(), Filter::All, Shape::Differences(query))?;
+    let groups = count_values(reader, steps.all(), Filter::All, query)?;
     let (values, looked_at) = changed(&groups, steps)?;
     let mut parts = Vec::new();
     for value in values {

@@ -3,12 +3,14 @@
 use super::Operation;
 use super::change::Share;
 use super::finding::may_be_cause;
+use super::frequent_fields::count_values;
 use super::reader::{Example, Reader, count, failed, function, key, longer_than, number, one_of};
 use crate::query::differences::{Compared, FieldDifferences, Sides};
 use common::contract::QueryError;
 use common::query::states::StateList;
 use common::query::{
-    Answer, Column, Filter, FunctionKind, Order, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField,
+    Answer, Column, DifferencesQuery, Filter, FunctionKind, Order, Projection, RowOrder, RowPart, RowsQuery, Shape,
+    SpanField,
 };
 use common::schedule::give_way;
 use common::time::{TimeRange, UnixNanos};
@@ -165,7 +167,8 @@ fn compare(
         rest: Filter::All,
         values: usize::MAX,
     };
-    let found = compared.read(&reader.groups(range, among.clone(), compared.plan().shape)?);
+    let query = DifferencesQuery::new(selection.clone());
+    let found = compared.read(&count_values(reader, range, among.clone(), query)?);
     let weights = reader.mean_weights(range, &among, selection)?;
     let names = [Column::service(), Column::Field(SpanField::Name)];
     let fields = found.fields.into_iter();

@@ -2,6 +2,7 @@
 
 use super::change::Share;
 use super::finding::may_be_cause;
+use super::frequent_fields::count_values;
 use super::judge::Suspect;
 use super::reader::{Reader, one_of};
 use super::steps::MINUTE;
@@ -9,7 +10,7 @@ use super::{Operation, Telling};
 use crate::query::differences::owned;
 use common::contract::QueryError;
 use common::query::scalar::{Bucket, BucketSize};
-use common::query::{Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue, Shape, SpanField};
+use common::query::{Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue, SpanField};
 use common::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 
@@ -56,7 +57,7 @@ pub(super) fn telling(reader: &Reader<'_>, suspect: &Suspect, examples: usize) -
     let among = among.and(suspect.caller.as_ref().map_or(Filter::All, Operation::filter));
     let range = TimeRange::new(start, end);
     let weights = reader.mean_weights(range, &among, &selection)?;
-    let groups = reader.groups(range, among, Shape::Differences(DifferencesQuery { selection, time }))?;
+    let groups = count_values(reader, range, among, DifferencesQuery { selection, time })?;
     let (all, fields) = read(&groups, since.0.saturating_sub(size / 2));
     let added = suspect.change.added() / suspect.change.during.part();
     let found = fields.into_iter();

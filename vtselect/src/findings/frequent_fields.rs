@@ -1,0 +1,139 @@
+//! Counts the values of all fields for findings, and limits the result to the most frequent fields. Applications that put ids or feature
+//! flags into attribute keys have thousands of rare keys: they cost memory and time, and some of them always stand out by chance.
+
+use super::reader::Reader;
+use common::contract::QueryError;
+use common::query::{Column, CountedOf, DifferencesQuery, FieldValues, Filter, Groups, Shape};
+use common::time::TimeRange;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most fields that findings consider.
+const MAX_FIELDS: usize = 512;
+
+/// The result of `query` for the most frequent fields.
+pub(super) fn count_values(
+    reader: &Reader<'_>,
+    range: TimeRange,
+    filter: Filter,
+    query: DifferencesQuery,
+) -> Result<Groups, QueryError> {
+    let count = |shape| reader.groups(range, filter.clone(), shape);
+    match count(Shape::Differences(query.clone())) {
+        Ok(groups) => Ok(without_rare_fields(groups)),
+        // Totals take a fraction of the memory of counts by time, and tell which fields are worth counting by time.
+        Err(QueryError::OverBudget { .. }) if query.time.is_some() => {
+            let totals = count(Shape::Differences(DifferencesQuery::new(query.selection.clone())))?;
+            let all_values = |column| FieldValues {
+                column,
+                values: Vec::new(),
+            };
+            let fields = ranked_fields(&totals).into_iter().take(MAX_FIELDS);
+            count(Shape::DifferencesOf(query, fields.map(all_values).collect()))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn without_rare_fields(groups: Groups) -> Groups {
+    let rare: BTreeSet<Column> = ranked_fields(&groups).into_iter().skip(MAX_FIELDS).collect();
+    if rare.is_empty() {
+        return groups;
+    }
+    let name = |column: &Column| {
+        let mut name = Vec::new();
+        DifferencesQuery::write_field(Some(column), &mut name);
+        name
+    };
+    let rare: BTreeSet<Vec<u8>> = rare.iter().map(name).collect();
+    let is_kept = |group: &usize| {
+        let field = groups.key(*group).next();
+        field.is_none_or(|field| !rare.contains(&field.to_bytes()))
+    };
+    groups.pick(&(0..groups.len()).filter(is_kept).collect::<Vec<_>>())
+}
+
+/// The fields that have counts, the most frequent first. A field ranks by its share of the selection or of the rest, whichever is
+/// greater: a key that only the few selected spans have may be their explanation.
+fn ranked_fields(groups: &Groups) -> Vec<Column> {
+    let mut all = [0u64; 2];
+    let mut by_field: BTreeMap<Column, [u64; 2]> = BTreeMap::new();
+    for counted in DifferencesQuery::counted(groups) {
+        let [rest, selected] = match counted.of {
+            CountedOf::All => &mut all,
+            CountedOf::Value(column, _) | CountedOf::Other(column) => by_field.entry(column).or_default(),
+            CountedOf::TooMany(_) => continue,
+        };
+        let side = if counted.is_selected { selected } else { rest };
+        *side += counted.spans;
+    }
+    let greater_share = |spans: [u64; 2]| {
+        let shares = spans.into_iter().zip(all);
+        let shares = shares.map(|(spans, all)| spans as f64 / all.max(1) as f64);
+        shares.fold(0.0, f64::max)
+    };
+    let fields = by_field.into_iter();
+    let mut fields: Vec<(Column, f64)> = fields.map(|(column, spans)| (column, greater_share(spans))).collect();
+    fields.sort_by(|a, b| b.1.total_cmp(&a.1));
+    fields.into_iter().map(|(column, _)| column).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::findings::reader::failed;
+    use crate::findings::steps::{MINUTE, Steps};
+    use common::contract::QueryContext;
+    use common::ids::TenantId;
+    use common::memory::answer;
+    use common::query::Plan;
+    use common::span::{Span, StatusCode};
+    use common::value::Attribute;
+
+    /// Each key `flag.N` is on two spans. Only one span fails, and only that one has the key `retry`.
+    fn spans() -> Vec<Span> {
+        let flagged = (0..4 * MAX_FIELDS).map(|number| Span {
+            attributes: vec![
+                Attribute::new(format!("flag.{}", number / 2).as_str(), "on"),
+                Attribute::new("region", "eu"),
+            ],
+            ..Span::default()
+        });
+        let failing = Span {
+            attributes: vec![Attribute::new("retry", "yes")],
+            status_code: StatusCode::ERROR,
+            ..Span::default()
+        };
+        flagged.chain([failing]).collect()
+    }
+
+    #[test]
+    fn only_the_most_frequent_fields_are_counted_whether_or_not_all_fit_in_memory() {
+        let spans = spans();
+        let context = QueryContext::unlimited();
+        for all_fit in [true, false] {
+            let ask = |plan: Plan| match &plan.shape {
+                Shape::Differences(query) if query.time.is_some() && !all_fit => Err(QueryError::OverBudget {
+                    limit_bytes: 0,
+                    what: "counting".into(),
+                }),
+                _ => answer(&plan, &spans, &context),
+            };
+            let reader = Reader {
+                ask: &ask,
+                thinned: context.thinned(),
+                tenant: TenantId::default(),
+                filter: Filter::All,
+            };
+            let query = DifferencesQuery {
+                selection: failed(),
+                time: Some(Steps::new(TimeRange::ALL, MINUTE).bucket()),
+            };
+            let groups = count_values(&reader, TimeRange::ALL, Filter::All, query).unwrap();
+            let fields = ranked_fields(&groups);
+            assert_eq!(fields.len(), MAX_FIELDS);
+            assert!(fields.contains(&Column::span("region")) && fields.contains(&Column::span("retry")));
+            let totals = DifferencesQuery::counted(&groups).filter(|counted| counted.of == CountedOf::All);
+            assert_eq!(totals.map(|counted| counted.spans).sum::<u64>(), spans.len() as u64);
+        }
+    }
+}
