@@ -6,7 +6,7 @@
 
 use super::directory::{SortedHashes, TraceDirectory};
 use super::fragments::{Fragment, LoadedFragments};
-use super::join::Join;
+use super::join::FragmentJoin;
 use super::partners::{SourceId, fitting_prefix};
 use super::values::Values;
 use super::{PURPOSE, RunningGraph, SourceCalls, local, map_in_parallel};
@@ -37,7 +37,7 @@ pub(super) fn add_calls(graph: &Arc<RunningGraph>, mut sources: &[SourceId]) -> 
         });
         let (targets, rest) = sources.split_at(fitting_prefix(rows, spans_per_step(graph) * TARGET_PERCENT / 100));
         sources = rest;
-        Arc::new(Batch::plan(graph, targets)?).run()?;
+        Arc::new(JoinBatch::plan(graph, targets)?).run()?;
     }
     Ok(())
 }
@@ -57,7 +57,7 @@ struct BatchSource {
     counting: Option<RowSet>,
 }
 
-struct Batch {
+struct JoinBatch {
     graph: Arc<RunningGraph>,
     /// The targets come first
     sources: Vec<BatchSource>,
@@ -72,7 +72,7 @@ struct Batch {
     _memory: QueryContext,
 }
 
-impl Batch {
+impl JoinBatch {
     fn plan(graph: &Arc<RunningGraph>, targets: &[SourceId]) -> Result<Self, StorageError> {
         let memory = graph.query.context.scoped();
         let is_complete = Arc::new(AtomicBool::new(true));
@@ -209,7 +209,7 @@ impl Batch {
                 Ok(loaded)
             }
         })?;
-        let join = Join {
+        let join = FragmentJoin {
             graph: graph.clone(),
             sources,
             values: std::mem::replace(&mut *values.lock(), Values::new()),
@@ -265,7 +265,7 @@ impl Batch {
 
 /// The part of a target that matters to the query.
 #[derive(Default)]
-struct Selection {
+struct TargetSelection {
     /// `None` for the heads, and for a block without matching rows
     counting: Option<RowSet>,
     /// Of the traces that may have calls that count, ascending
@@ -273,13 +273,13 @@ struct Selection {
 }
 
 /// `None` if the target cannot be read.
-fn select(graph: &RunningGraph, target: SourceId) -> Result<Option<Selection>, StorageError> {
+fn select(graph: &RunningGraph, target: SourceId) -> Result<Option<TargetSelection>, StorageError> {
     let query = &graph.query;
     let Some(block) = graph.partners.block(target) else {
         for head in query.heads_within() {
             query.count_rows(&query.head_rows(head)?);
         }
-        return Ok(Some(Selection {
+        return Ok(Some(TargetSelection {
             counting: None,
             hashes: graph.heads.hashes().to_vec(),
         }));
@@ -287,13 +287,15 @@ fn select(graph: &RunningGraph, target: SourceId) -> Result<Option<Selection>, S
     let counting = query.read_block(block, |rows| local::counting_rows(query, rows).map(Some))?;
     let counting = match counting {
         None => return Ok(None),
-        Some(None) => return Ok(Some(Selection::default())),
+        Some(None) => return Ok(Some(TargetSelection::default())),
         Some(Some(counting)) => counting,
     };
-    Ok(TraceDirectory::from_block(query, block)?.map(|directory| Selection {
-        hashes: directory.hashes_with(&counting),
-        counting: Some(counting),
-    }))
+    Ok(
+        TraceDirectory::from_block(query, block)?.map(|directory| TargetSelection {
+            hashes: directory.hashes_with(&counting),
+            counting: Some(counting),
+        }),
+    )
 }
 
 /// The fragments that a source has of these traces. `None` if it cannot be read.
@@ -320,7 +322,7 @@ fn find_fragments(
     }))
 }
 
-/// See [`Batch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
+/// See [`JoinBatch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
 fn count_split_spans(sources: &[BatchSource], traces: usize) -> Vec<u32> {
     let mut totals = vec![(0u32, false); traces];
     for source in sources {

@@ -20,7 +20,7 @@ const MAX_TASKS: usize = 8;
 const MAX_LINEAR_SEARCH: usize = 48;
 
 /// All fragments of some traces.
-pub(super) struct Join {
+pub(super) struct FragmentJoin {
     pub(super) graph: Arc<RunningGraph>,
     /// The targets come first
     pub(super) sources: Vec<LoadedFragments>,
@@ -49,7 +49,7 @@ struct JoinedTrace {
     shared_ids: SharedIds,
 }
 
-impl Join {
+impl FragmentJoin {
     /// Adds the calls of the traces with these numbers to the targets.
     pub(super) fn run(self, traces: Range<u32>) -> Result<(), StorageError> {
         let query = self.graph.query.clone();

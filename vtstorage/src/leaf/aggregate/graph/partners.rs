@@ -35,7 +35,7 @@ impl SourceId {
     pub(super) const HEADS: Self = Self(0);
 }
 
-struct Source {
+struct LinkedSource {
     /// `None` for the heads
     block: Option<Arc<StoredBlock>>,
     /// Ascending
@@ -44,7 +44,7 @@ struct Source {
 
 /// The heads, and all blocks that have partners.
 pub(super) struct Partners {
-    sources: Vec<Source>,
+    sources: Vec<LinkedSource>,
     ids: HashMap<(u32, BlockId), SourceId>,
     memory: QueryContext,
 }
@@ -53,7 +53,7 @@ impl Partners {
     /// Finds the partners of all sources in the query's time range.
     pub(super) fn find(query: &Arc<Query>, heads: &TraceDirectory) -> Result<Self, StorageError> {
         let mut partners = Self {
-            sources: vec![Source {
+            sources: vec![LinkedSource {
                 block: None,
                 partners: Vec::new(),
             }],
@@ -165,7 +165,7 @@ impl Partners {
         self.memory.reserve(SOURCE_BYTES, PURPOSE)?;
         let id = SourceId(self.sources.len() as u32);
         self.ids.insert((block.day, block.id), id);
-        self.sources.push(Source {
+        self.sources.push(LinkedSource {
             block: Some(block.clone()),
             partners: Vec::new(),
         });
