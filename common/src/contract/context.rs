@@ -23,6 +23,9 @@ struct Limits {
     estimated: AtomicBool,
     thinned: ThinnedMark,
     counts_rows: AtomicBool,
+    names_only: AtomicBool,
+    /// 0 where all groups are needed
+    enough_groups: AtomicU64,
     weights_forbidden: AtomicBool,
     usage: Usage,
     cost: CostMeter,
@@ -45,6 +48,8 @@ impl Limits {
             estimated: AtomicBool::new(false),
             thinned: ThinnedMark::default(),
             counts_rows: AtomicBool::new(false),
+            names_only: AtomicBool::new(false),
+            enough_groups: AtomicU64::new(0),
             weights_forbidden: AtomicBool::new(false),
             usage: Usage::default(),
             cost: CostMeter::default(),
@@ -320,6 +325,29 @@ impl QueryContext {
 
     pub fn counts_rows(&self) -> bool {
         self.whole().counts_rows.load(Ordering::Relaxed)
+    }
+
+    /// The caller uses only the attribute names of [`Shape::Columns`](crate::query::Shape::Columns) results. A store may then return
+    /// any positive counts, omit the index of events and links, and omit all other columns except the trace id, which says that a span
+    /// matched. It is a hint: a store that ignores it, as those of earlier releases do, returns the same names.
+    pub fn set_names_only(&self) {
+        self.whole().names_only.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_names_only(&self) -> bool {
+        self.whole().names_only.load(Ordering::Relaxed)
+    }
+
+    /// The caller needs only a sample of [`Shape::Aggregate`](crate::query::Shape::Aggregate) results that have more than `groups`
+    /// groups. A store may then read the newest spans first and stop once it has more. Results with fewer groups stay exact. It is a
+    /// hint, and 0 withdraws it.
+    pub fn set_enough_groups(&self, groups: usize) {
+        self.whole().enough_groups.store(groups as u64, Ordering::Relaxed);
+    }
+
+    pub fn enough_groups(&self) -> Option<usize> {
+        let groups = self.whole().enough_groups.load(Ordering::Relaxed);
+        usize::try_from(groups).ok().filter(|groups| *groups > 0)
     }
 
     /// Who asks is of a release that would count a span as one, whatever it stands for.

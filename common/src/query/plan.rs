@@ -26,7 +26,7 @@ pub enum CatalogueQuery {
     Services,
     /// Span names (with kinds) of one service, of one kind only if given.
     Operations { service: Arc<str>, kind: Option<SpanKind> },
-    /// Attribute keys seen at each level.
+    /// Attribute keys seen at each level. A store may omit keys that only spans outside the plan's time range have.
     AttributeNames,
 }
 

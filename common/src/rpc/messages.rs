@@ -35,6 +35,8 @@ pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) 
         counts_rows: context.counts_rows(),
         first_version: context.first_version().unwrap_or_default(),
         partial_allowed: context.is_partial_allowed(),
+        names_only: context.is_names_only(),
+        enough_groups: context.enough_groups().unwrap_or_default() as u64,
     })
 }
 
@@ -66,6 +68,10 @@ pub fn query_of(
     if request.counts_rows {
         context.set_counts_rows();
     }
+    if request.names_only {
+        context.set_names_only();
+    }
+    context.set_enough_groups(usize::try_from(request.enough_groups).unwrap_or(usize::MAX));
     if schema < Schema::V3 {
         context.forbid_weights();
     }

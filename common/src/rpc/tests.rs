@@ -302,6 +302,12 @@ fn queries_survive() {
     assert_eq!(limits.memory_limit(), 1_000);
     assert!(limits.timeout() <= Duration::from_secs(5) && limits.timeout() > Duration::from_secs(1));
     assert_eq!(messages::query_of(&request, &memory(10)).unwrap().2.memory_limit(), 10);
+    assert_eq!((limits.is_names_only(), limits.enough_groups()), (false, None));
+    context.set_names_only();
+    context.set_enough_groups(7);
+    let hinted = messages::query_request(&query, Schema::V1, &context.part()).unwrap();
+    let (_, _, hints) = messages::query_of(&hinted, &memory(10)).unwrap();
+    assert_eq!((hints.is_names_only(), hints.enough_groups()), (true, Some(7)));
     let other = proto::QueryRequest {
         schema: 99,
         ..request.clone()
