@@ -55,6 +55,9 @@ use std::sync::Arc;
 pub(super) fn aggregate(query: &Arc<Query>, what: Arc<Aggregation>) -> Result<(Groups, usize), StorageError> {
     let mut first = Accumulator::new(&what);
     let mut blocks = query.blocks_within()?;
+    if query.context.enough_groups().is_some() {
+        blocks.sort_by_key(|block| block.summary.max_start);
+    }
     if let Some(counts) = HeaderCounts::new(query, &what) {
         let mut rest = Vec::with_capacity(blocks.len());
         for block in blocks {
@@ -134,9 +137,17 @@ struct RunningAggregation {
 }
 
 impl RunningAggregation {
-    fn part(&self, part: usize) -> Result<ControlFlow<()>, StorageError> {
+    fn part(&self, mut part: usize) -> Result<ControlFlow<()>, StorageError> {
         let idle = self.idle.lock().pop();
         let mut all = idle.unwrap_or_else(|| Accumulator::new(&self.what));
+        if let Some(enough) = self.query.context.enough_groups() {
+            if all.groups().len() > enough {
+                self.idle.lock().push(all);
+                return Ok(ControlFlow::Break(()));
+            }
+            // In reverse order the newest spans come first: the heads, then the blocks.
+            part = self.blocks.len() + self.heads.len().div_ceil(HEADS_PER_PART) - 1 - part;
+        }
         match self.blocks.get(part) {
             Some(block) => self.query.read_block_with(block, self.cached.caching(part), |rows| {
                 if self.add(&mut all, &mut Reader::Block(rows))? {
