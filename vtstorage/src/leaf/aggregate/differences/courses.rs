@@ -16,6 +16,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// So many bytes the tables of all threads of a query have together. Beyond that, the largest fields lose their courses.
 const MAX_TABLE_BYTES: usize = 64 << 20;
 
+/// At most this many fields keep their courses: those that most spans have. Each course adds groups for every interval to the result.
+const MAX_COURSES: usize = 512;
+
 /// Tables have numbers of 32 bits, and a source has far fewer spans than are left to them then.
 const MAX_SPANS: usize = 1 << 31;
 
@@ -39,6 +42,8 @@ struct Course {
     values: KeyTable,
     /// For how many groups the values count at least
     weight: usize,
+    /// How many spans have the field
+    total_spans: u64,
     /// By the numbers of an end and of a value
     spans: Vec<Vec<u32>>,
     /// All spans are counted under the ends without a time
@@ -76,6 +81,40 @@ impl Courses {
         let before = std::mem::replace(&mut self.own_bytes, now);
         self.shared_bytes.fetch_add(now, Ordering::Relaxed);
         self.shared_bytes.fetch_sub(before, Ordering::Relaxed) - before
+    }
+
+    /// Keeps only the totals of fields beyond [`MAX_COURSES`].
+    fn drop_rare_courses(&mut self) {
+        let mut timed: Vec<_> = self
+            .fields
+            .iter_mut()
+            .filter(|(_, course)| !course.is_timeless)
+            .collect();
+        if timed.len() <= MAX_COURSES {
+            return;
+        }
+        timed.sort_unstable_by(|a, b| b.1.total_spans.cmp(&a.1.total_spans).then(a.0.cmp(b.0)));
+        for (_, course) in timed.into_iter().skip(MAX_COURSES) {
+            course.drop_times(self.ends.list());
+        }
+    }
+
+    /// Keeps only the totals of the largest fields, until the tables of all threads fit into [`MAX_TABLE_BYTES`].
+    fn drop_large_courses(&mut self) {
+        let mut excess = self.share_bytes().saturating_sub(MAX_TABLE_BYTES);
+        if excess == 0 {
+            return;
+        }
+        let mut timed: Vec<_> = self.fields.values_mut().filter(|course| !course.is_timeless).collect();
+        timed.sort_by_cached_key(|course| course.table_bytes());
+        while excess > 0
+            && let Some(largest) = timed.pop()
+        {
+            let before = largest.table_bytes();
+            largest.drop_times(self.ends.list());
+            excess = (excess + largest.table_bytes()).saturating_sub(before);
+        }
+        self.share_bytes();
     }
 
     /// All values of all threads, and the courses of the `most` frequent ones. Each has spans of one weight.
@@ -145,14 +184,8 @@ impl Counter for Courses {
     }
 
     fn account(&mut self, context: &QueryContext) -> Result<(), QueryError> {
-        while self.share_bytes() > MAX_TABLE_BYTES {
-            let with_times = self.fields.values_mut().filter(|course| !course.is_timeless);
-            let Some(largest) = with_times.max_by_key(|course| course.table_bytes()) else {
-                break;
-            };
-            largest.spans = largest.sums(self.ends.list()).into();
-            largest.is_timeless = true;
-        }
+        self.drop_rare_courses();
+        self.drop_large_courses();
         let values: usize = self.fields.values().map(|course| course.values.memory_bytes()).sum();
         if let Some(more) = (self.own_bytes + values).checked_sub(self.reserved) {
             self.reserved += more;
@@ -184,6 +217,7 @@ impl Course {
                 return false;
             }
             for pair in pairs {
+                self.total_spans += u64::from(pair.spans);
                 let row = ends.get(pair.end as usize).and_then(|end| self.spans.get_mut(*end));
                 let Some(row) = row else { continue };
                 if row.len() <= number {
@@ -195,6 +229,11 @@ impl Course {
             }
         }
         true
+    }
+
+    fn drop_times(&mut self, ends: &KeyList) {
+        self.spans = self.sums(ends).into();
+        self.is_timeless = true;
     }
 
     fn table_bytes(&self) -> usize {
@@ -271,6 +310,32 @@ mod tests {
             })
             .collect();
         courses.add_field(column, &Tally::of(values, pairs), &ends);
+    }
+
+    #[test]
+    fn only_the_most_frequent_fields_keep_their_courses() {
+        let query = DifferencesQuery::new(Filter::None);
+        let frequent = Column::span("z.frequent");
+        let mut courses = Courses::new(&query, Arc::default());
+        for number in 0..2 * MAX_COURSES {
+            add(&mut courses, &Column::span(format!("rare.{number}")), 0, false);
+        }
+        add(&mut courses, &frequent, 0, false);
+        add(&mut courses, &frequent, 1, false);
+        courses.account(&QueryContext::unlimited()).unwrap();
+        let all = Courses::join(&query, vec![(1, courses)], 1).unwrap();
+        let fields = |has_time: bool| -> HashSet<Column> {
+            let counted = DifferencesQuery::counted(all.groups());
+            let counted = counted.filter(|counted| counted.time.is_some() == has_time);
+            let columns = counted.filter_map(|counted| match counted.of {
+                CountedOf::Value(column, _) => Some(column),
+                _ => None,
+            });
+            columns.collect()
+        };
+        assert_eq!(fields(false).len(), 2 * MAX_COURSES + 1);
+        assert_eq!(fields(true).len(), MAX_COURSES);
+        assert!(fields(true).contains(&frequent));
     }
 
     #[test]
