@@ -1,22 +1,21 @@
-//! Services, operations and attribute names: of blocks from the catalogue that the store keeps, of heads from their rows.
+//! Services and operations: of blocks from the catalogue that the store keeps, of heads from their rows. Attribute names come from
+//! `attribute_keys`.
 
+use super::attribute_keys;
 use super::query::Query;
-use crate::engine::batch::{Cell, CellColumn, SpanBatch, read_resource, read_scope};
-use crate::engine::block::Caching;
+use crate::engine::batch::{SpanBatch, read_resource};
 use crate::engine::error::StorageError;
-use common::otlp::view::AttrView;
-use common::otlp::wire::Fields;
-use common::query::{Answer, AttrLevel, CatalogueQuery, Operation};
+use common::query::{Answer, CatalogueQuery, Operation};
 use common::schedule::give_way;
 use common::span::{Resource, SpanKind};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) fn answer(query: &Query, question: &CatalogueQuery) -> Result<Answer, StorageError> {
+pub(super) fn answer(query: &Arc<Query>, question: &CatalogueQuery) -> Result<Answer, StorageError> {
     Ok(match question {
         CatalogueQuery::Services => Answer::Services(services(query)?),
         CatalogueQuery::Operations { service, kind } => Answer::Operations(operations(query, service, *kind)?),
-        CatalogueQuery::AttributeNames => Answer::AttributeNames(attribute_names(query)?),
+        CatalogueQuery::AttributeNames => Answer::AttributeNames(attribute_keys::top_level(query)?.by_level()),
     })
 }
 
@@ -27,7 +26,7 @@ fn services(query: &Query) -> Result<BTreeSet<Arc<str>>, StorageError> {
     }
     for head in query.heads() {
         give_way()?;
-        for resource in used(query, &head.batch, &head.batch.resources, |r| r.resource) {
+        for resource in used_resources(query, &head.batch) {
             let resource = read_resource(resource)?;
             let name = resource.service_name();
             if !all.contains(&*name) {
@@ -78,95 +77,14 @@ fn shown<'a>(query: &Query, batch: &'a SpanBatch) -> impl Iterator<Item = &'a cr
     batch.rows.iter().filter(move |row| row.start >= first_start)
 }
 
-/// The resources (or scopes) that rows refer to.
-fn used<'a>(
-    query: &Query,
-    batch: &'a SpanBatch,
-    origins: &'a [crate::engine::batch::Origin],
-    number: impl Fn(&crate::engine::batch::SpanRow) -> u32,
-) -> impl Iterator<Item = &'a [u8]> {
-    let mut used = vec![false; origins.len()];
+/// The resources that rows refer to.
+fn used_resources<'a>(query: &Query, batch: &'a SpanBatch) -> impl Iterator<Item = &'a [u8]> {
+    let mut used = vec![false; batch.resources.len()];
     for row in shown(query, batch) {
-        if let Some(used) = used.get_mut(number(row) as usize) {
+        if let Some(used) = used.get_mut(row.resource as usize) {
             *used = true;
         }
     }
-    origins
-        .iter()
-        .zip(used)
-        .filter(|(_, used)| *used)
-        .map(|(origin, _)| &origin[..])
-}
-
-fn attribute_names(query: &Query) -> Result<BTreeSet<(AttrLevel, Arc<str>)>, StorageError> {
-    let mut all = BTreeSet::new();
-    for block in query.view.blocks() {
-        query.read_whole_block_with(block, Caching::Skip, |rows| {
-            rows.attribute_names(query.tenant(), &mut all)
-        })?;
-    }
-    for head in query.heads() {
-        give_way()?;
-        let batch = &*head.batch;
-        for resource in used(query, batch, &batch.resources, |r| r.resource) {
-            all.extend(
-                read_resource(resource)?
-                    .attributes
-                    .into_iter()
-                    .map(|a| (AttrLevel::Resource, a.key)),
-            );
-        }
-        for scope in used(query, batch, &batch.scopes, |r| r.scope) {
-            all.extend(
-                read_scope(scope)?
-                    .attributes
-                    .into_iter()
-                    .map(|a| (AttrLevel::Scope, a.key)),
-            );
-        }
-        let first_start = query.view.first_start;
-        let rows = batch
-            .rows
-            .iter()
-            .enumerate()
-            .filter(|(_, row)| row.start >= first_start);
-        match head.min_start >= first_start {
-            true => span_keys(batch, batch.spans.cells.iter(), &mut all)?,
-            false => span_keys(batch, rows.flat_map(|(row, _)| batch.row_cells(row)), &mut all)?,
-        }
-    }
-    Ok(all)
-}
-
-/// Adds the keys of some cells of a batch's spans.
-fn span_keys<'a>(
-    batch: &SpanBatch,
-    cells: impl Iterator<Item = &'a Cell>,
-    all: &mut BTreeSet<(AttrLevel, Arc<str>)>,
-) -> Result<(), StorageError> {
-    let mut unseen: Vec<Option<&CellColumn>> = batch.spans.columns.iter().map(Some).collect();
-    for cell in cells {
-        let Some(column) = unseen.get_mut(usize::from(cell.column)) else {
-            continue;
-        };
-        match *column {
-            Some(CellColumn::Attr(key)) => {
-                all.insert((AttrLevel::Span, batch.text(*key).into()));
-                *column = None;
-            }
-            Some(CellColumn::Spill) => spilled_keys(batch.bytes(cell.text()), all)?,
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
-fn spilled_keys(spilled: &[u8], all: &mut BTreeSet<(AttrLevel, Arc<str>)>) -> Result<(), StorageError> {
-    let mut fields = Fields::new(spilled);
-    while let Some(field) = fields.next_field()? {
-        if field.number == 1 {
-            all.insert((AttrLevel::Span, AttrView::read(field.bytes()?)?.key.into()));
-        }
-    }
-    Ok(())
+    let resources = batch.resources.iter().zip(used);
+    resources.filter(|(_, used)| *used).map(|(resource, _)| &resource[..])
 }

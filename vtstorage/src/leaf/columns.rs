@@ -1,8 +1,8 @@
 //! Counts by column of the spans that show something in it.
 
-use super::fanout;
 use super::query::Query;
 use super::weights;
+use super::{attribute_keys, fanout};
 use crate::engine::batch::SpanReader;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
@@ -19,6 +19,9 @@ type Counts = BTreeMap<Column, u64>;
 
 /// The columns of the spans that match the plan.
 pub(super) fn count(query: &Arc<Query>) -> Result<Counts, StorageError> {
+    if query.context.is_names_only() {
+        return attribute_keys::shown_columns(query);
+    }
     let work = Arc::new(RunningCount {
         query: query.clone(),
         blocks: query.blocks_within()?,

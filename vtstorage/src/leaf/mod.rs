@@ -1,12 +1,13 @@
 //! Leaf query execution: runs a plan over the blocks and heads of one node. It knows no query language.
 //!
 //! `filter` makes of a plan's filter the set of matching rows of a block or head batch; what is done with them is a
-//! file per shape of answer: `search`, `traces`, `calls`, `catalogue`, `columns`, `rows`, `aggregate`, `summaries`.
+//! file per shape of answer: `search`, `traces`, `calls`, `catalogue`, `columns`, `attribute_keys`, `rows`, `aggregate`, `summaries`.
 //! `weights` says for how many spans rows count. `extent` restricts them to slots and epochs. `execute` runs them on the query pool, `fanout` spreads their work over
 //! its threads, `stream` carries the answer back. `copies` is for other nodes that have the same spans.
 //! `older` adds days that lie elsewhere.
 
 mod aggregate;
+mod attribute_keys;
 mod calls;
 mod catalogue;
 mod columns;

@@ -39,6 +39,12 @@ impl CellKind {
         })
     }
 
+    /// Whether every value of this kind is shown under its own key. Maps are shown by their inner keys, and empty values not at all:
+    /// see [`common::query::has_text`].
+    pub fn is_plain(self) -> bool {
+        !matches!(self, Self::Empty | Self::Bytes | Self::Map)
+    }
+
     /// Whether values of this kind are byte strings in the arena.
     pub fn is_text(self) -> bool {
         matches!(self, Self::Str | Self::Bytes | Self::Array | Self::Map)

@@ -6,6 +6,7 @@ use crate::engine::error::StorageError;
 use common::otlp::view::{AttrView, ValueView};
 use common::otlp::wire::{Fields, WireError};
 use common::value::map_keys;
+use memchr::memmem::Finder;
 
 impl CellTable {
     /// The number of the column of an intrinsic field.
@@ -29,7 +30,8 @@ pub(super) struct Keyed<'a, 'k> {
 struct Place<'k> {
     key: &'k str,
     column: Option<u16>,
-    spill: Option<u16>,
+    /// The spill column, and a search for the key's bytes: it rules out most lists without parsing them
+    spill: Option<(u16, Finder<'k>)>,
 }
 
 impl<'a, 'k> Keyed<'a, 'k> {
@@ -77,7 +79,7 @@ impl<'k> Place<'k> {
         Self {
             key,
             column: column.and_then(|at| u16::try_from(at).ok()),
-            spill: table.column(CellColumn::Spill),
+            spill: table.column(CellColumn::Spill).map(|spill| (spill, Finder::new(key))),
         }
     }
 
@@ -86,9 +88,12 @@ impl<'k> Place<'k> {
     }
 
     fn spilled<'a>(&self, batch: &'a SpanBatch, cells: &[Cell]) -> Result<Option<ValueView<'a>>, WireError> {
-        match self.spill.and_then(|column| cell_of(cells, column)) {
-            Some(cell) => find_in_list(batch.bytes(cell.text()), self.key),
-            None => Ok(None),
+        let Some((column, finder)) = &self.spill else {
+            return Ok(None);
+        };
+        match cell_of(cells, *column).map(|cell| batch.bytes(cell.text())) {
+            Some(list) if finder.find(list).is_some() => find_in_list(list, self.key),
+            _ => Ok(None),
         }
     }
 

@@ -9,8 +9,10 @@ mod decode;
 mod export;
 mod gather;
 mod intern;
+mod key_index;
 mod keyed;
 mod level;
+mod names;
 mod nested;
 mod origin_cache;
 mod present;
@@ -18,14 +20,17 @@ mod record;
 mod source;
 mod span_encoder;
 mod spans;
+mod spill;
 
 pub(in crate::engine) use arena::same;
 pub use cell::{Cell, CellKind, Scalar, Text};
 pub use level::DecodeLimits;
+pub use names::list_origin_keys;
 pub use origin_cache::OriginCache;
 pub use source::BatchRows;
 pub use span_encoder::SpanEncoder;
 pub use spans::{SpanReader, read_attributes, read_resource, read_scope, text_value};
+pub use spill::{SpilledAttribute, spilled_attributes};
 
 use bytes::Bytes;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};

@@ -2,8 +2,9 @@
 //! for, of the rows that are asked for.
 
 use super::gather::Gather;
+use super::key_index::KeyIndex;
 use super::keyed::{self, Keyed, cell_of, low32};
-use super::{CellColumn, Origin, SpanBatch, SpanRow, Text, read_attributes};
+use super::{CellColumn, SpanBatch, SpanRow, Text, read_attributes};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, Texts, TraceRuns, Values, load_computed};
 use common::ids::{SpanId, TenantId, TraceId};
@@ -15,12 +16,17 @@ use common::span::weight::STANDS_FOR;
 use common::value::AttrValue;
 use std::ops::Range;
 
+/// A request that has loaded this many span attributes probably loads all of them.
+const LOADS_BEFORE_INDEX: usize = 16;
+
 /// The rows of a batch as a source of columns.
 #[derive(Clone, Debug)]
 pub struct BatchRows<'a> {
     pub(super) batch: &'a SpanBatch,
     start_range: Option<(u64, u64)>,
     within: Option<RowSet>,
+    attribute_loads: usize,
+    key_index: Option<KeyIndex<'a>>,
 }
 
 impl<'a> BatchRows<'a> {
@@ -29,15 +35,16 @@ impl<'a> BatchRows<'a> {
             batch,
             start_range: None,
             within: None,
+            attribute_loads: 0,
+            key_index: None,
         }
     }
 
     /// With the earliest and latest start of its rows, where they are known.
     pub fn with_start_range(batch: &'a SpanBatch, range: (u64, u64)) -> Self {
         Self {
-            batch,
             start_range: Some(range),
-            within: None,
+            ..Self::new(batch)
         }
     }
 
@@ -217,7 +224,14 @@ impl<'a> BatchRows<'a> {
         Ok(gather.finish())
     }
 
-    fn span_attr(&self, key: &str, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn span_attr(&mut self, key: &str, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+        self.attribute_loads += 1;
+        if self.attribute_loads == LOADS_BEFORE_INDEX && KeyIndex::is_useful(self.batch) {
+            self.key_index = Some(KeyIndex::new(self.batch)?);
+        }
+        if let Some(index) = self.key_index.as_ref().filter(|index| index.covers(key)) {
+            return index.load(key, want);
+        }
         let keyed = Keyed::new(self.batch, &self.batch.spans, key);
         let mut gather = Gather::default();
         if keyed.is_known() {
@@ -350,7 +364,7 @@ fn text_view(text: &str) -> Option<ValueView<'_>> {
     (!text.is_empty()).then_some(ValueView::Str(text))
 }
 
-fn origin_view(level: AttrLevel, origin: &Origin) -> Result<OriginView<'_>, WireError> {
+pub(super) fn origin_view(level: AttrLevel, origin: &[u8]) -> Result<OriginView<'_>, WireError> {
     let mut view = OriginView::default();
     for message in &GroupView::read(origin)?.origin {
         match level {

@@ -84,7 +84,7 @@ pub struct ColumnMeta {
     /// Least and greatest value of ints and doubles, as bits
     pub bounds: Option<(u64, u64)>,
     pub data: ColumnData,
-    /// The membership filter over its texts
+    /// The membership filter over its texts. For [`Field::Spill`], the list of its keys instead: see `spilled_keys`
     pub filter: Option<Segments>,
 }
 

@@ -4,7 +4,7 @@
 //!
 //! | Part | What is in it |
 //! |---|---|
-//! | `header`, `layout`, `membership` | What stands in a block beside its columns |
+//! | `header`, `layout`, `membership`, `spilled_keys` | What stands in a block beside its columns |
 //! | `write` | Makes blocks of batches |
 //! | `pages` | Decoded pages of columns, and their cache |
 //! | `read` | Columns and rows of a block, for queries and merges |
@@ -18,6 +18,7 @@ pub mod membership;
 mod pages;
 mod read;
 mod slot_rows;
+mod spilled_keys;
 mod stored;
 mod weighed;
 mod weights;

@@ -3,12 +3,14 @@
 
 mod cells;
 mod computed;
+mod key_set;
 mod row_set;
 mod superseded;
 mod texts;
 
 pub use cells::{LoadedColumns, LoadedRow, is_text_of_every_span};
 pub use computed::load_computed;
+pub use key_set::{KeyListing, KeyOwner, KeySet};
 pub use row_set::{RankedRows, RowSet};
 pub use superseded::{Revision, SupersededRows};
 pub use texts::Texts;

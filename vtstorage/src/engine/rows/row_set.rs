@@ -95,6 +95,11 @@ impl RowSet {
         self.words.iter().all(|w| *w == 0)
     }
 
+    /// Whether every row is a member.
+    pub fn is_full(&self) -> bool {
+        self.count() == self.rows
+    }
+
     /// For each 64 rows the number of members before them.
     pub fn before_words(&self) -> Vec<u32> {
         let mut before = 0;

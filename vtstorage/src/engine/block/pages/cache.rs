@@ -2,8 +2,10 @@
 //! blocks that every search begins with, and the columns of repeated statistics are decoded once. So is what takes more than reading:
 //! the groups that a query found in a block, which never changes.
 
+use super::spill::SpillIndex;
 use crate::engine::block::layout::Layout;
 use crate::engine::block::slot_rows::{SlotMinutes, SlotRows};
+use crate::engine::block::spilled_keys::SpilledKeys;
 use crate::engine::block::weights::{BlockWeights, GroupWeights};
 use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::codec::Unpacker;
@@ -29,6 +31,8 @@ pub(in crate::engine::block) enum Cached {
     Ints(Page<Numbers>),
     Texts(Page<Texts>),
     Layout(Arc<Layout>),
+    SpilledKeys(Arc<SpilledKeys>),
+    SpillIndex(Arc<SpillIndex>),
     Slots(Arc<SlotRows>),
     Minutes(Arc<SlotMinutes>),
     /// All numbers of a stream, or what is made of them
@@ -58,6 +62,10 @@ pub(in crate::engine::block) enum PageKey {
     Derived(u16),
     /// The layout of a table, by the layout's stream
     Layout(u16),
+    /// The keys of a table's spill column, by the layout's stream
+    SpilledKeys(u16),
+    /// The index of a table's whole spill column, by the layout's stream
+    SpillIndex(u16),
     /// The rows of a table that have a column; the table by the stream of its shapes
     RowsHaving { shapes: u16, column: u16 },
     /// The rows that have 0 in a stream
@@ -85,6 +93,8 @@ impl Weighter<(BlockId, PageKey), Cached> for BySize {
             Cached::Ints(page) => page.data.size(),
             Cached::Texts(page) => page.data.size(),
             Cached::Layout(layout) => layout.size(),
+            Cached::SpilledKeys(keys) => keys.size(),
+            Cached::SpillIndex(index) => index.size(),
             Cached::Firsts(firsts) => size_of_val::<[u32]>(firsts),
             Cached::Slots(slots) => slots.size(),
             Cached::Minutes(minutes) => minutes.size(),

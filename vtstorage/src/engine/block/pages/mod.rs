@@ -5,11 +5,13 @@ pub(super) mod cache;
 mod pooled;
 pub(super) mod prefetch;
 mod sizes;
+pub(super) mod spill;
 pub(super) mod wanted;
 mod whole;
 
 use crate::engine::block::header::{ColumnMeta, TableMeta};
 use crate::engine::block::layout::Layout;
+use crate::engine::block::spilled_keys::SpilledKeys;
 use crate::engine::block::{Block, Caching, ChunkId, membership};
 use crate::engine::codec::ints::{IntDecoder, IntEncoding};
 use crate::engine::codec::texts::TextEncoding;
@@ -20,6 +22,7 @@ use crate::engine::rows::Texts;
 use bytes::Bytes;
 use cache::{Cached, Page, PageCache, PageKey};
 use hashbrown::HashMap;
+use spill::SpillIndex;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,6 +42,9 @@ pub(in crate::engine::block) struct Pages<'b> {
     layouts: HashMap<u16, Arc<Layout>>,
     /// By stream: the shape of each row of a table
     shapes: HashMap<u16, Numbers>,
+    /// By the stream of a table's layout
+    spilled_keys: HashMap<u16, Arc<SpilledKeys>>,
+    spill_indexes: HashMap<u16, Arc<SpillIndex>>,
     bytes_read: u64,
 }
 
@@ -56,6 +62,8 @@ impl<'b> Pages<'b> {
             firsts: HashMap::new(),
             layouts: HashMap::new(),
             shapes: HashMap::new(),
+            spilled_keys: HashMap::new(),
+            spill_indexes: HashMap::new(),
             bytes_read: 0,
         }
     }

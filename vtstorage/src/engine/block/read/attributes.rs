@@ -4,12 +4,15 @@ use super::values::{self, Gathered};
 use super::{ALL_ROWS, BlockRows, nested};
 use crate::engine::batch::{CellKind, read_resource, read_scope};
 use crate::engine::block::header::{ColumnMeta, Field, TableMeta};
+use crate::engine::block::pages::Pages;
+use crate::engine::block::pages::spill::SpillColumn;
 use crate::engine::block::pages::wanted::{wanted_pages, wants_many};
+use crate::engine::block::spilled_keys::ValueKinds;
 use crate::engine::codec::PAGE_VALUES;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{Loaded, LoadedRows, RowSet, Values};
 use common::span::{SERVICE_NAME, Scope};
-use common::value::{AttrValue, find, find_path, map_keys};
+use common::value::{AttrValue, find_path, map_keys};
 
 impl BlockRows<'_> {
     /// A sparse column of the span table by its field.
@@ -96,12 +99,10 @@ impl BlockRows<'_> {
 
     /// An attribute of the span, event or link table: its column, what was spilled, and what is inside of maps.
     pub(super) fn attr(&mut self, table: &TableMeta, key: &str, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
-        let spilled = self.of_table(table, &Field::Spill, want)?;
-        let mut loaded = self.own_attr(table, key, want, spilled.as_ref())?;
+        let mut loaded = self.own_attr(table, key, want)?;
         for (map, inner) in map_keys(key) {
-            let in_column = attr_column(table, map).is_some_and(may_have_maps);
-            if in_column || spilled.as_ref().is_some_and(|spilled| values::has_map(spilled, map)) {
-                let maps = self.own_attr(table, map, want, spilled.as_ref())?;
+            if may_be_map(&mut self.pages, table, map)? {
+                let maps = self.own_attr(table, map, want)?;
                 loaded = values::with_inner(loaded, maps.as_ref(), |entries| find_path(entries, inner));
             }
         }
@@ -109,12 +110,11 @@ impl BlockRows<'_> {
     }
 
     /// The values of exactly this key.
-    fn own_attr(
+    pub(super) fn own_attr(
         &mut self,
         table: &TableMeta,
         key: &str,
         want: &RowSet,
-        spilled: Option<&Loaded>,
     ) -> Result<Option<Loaded>, StorageError> {
         let number = table
             .columns
@@ -124,7 +124,13 @@ impl BlockRows<'_> {
             Some(number) => self.column(table, number, want)?,
             None => None,
         };
-        Ok(values::with_inner(loaded, spilled, |entries| find(entries, key)))
+        if let Some(spill) = SpillColumn::find(table)?
+            && self.pages.spilled_keys(&spill)?.get(key).is_some()
+        {
+            let spilled = self.pages.spill_index(&spill, want)?.values(key, want)?;
+            return Ok(values::with_fallback(loaded, spilled));
+        }
+        Ok(loaded)
     }
 
     pub(super) fn of_resource(&mut self, key: &str, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
@@ -172,13 +178,28 @@ pub(super) fn attr_column<'t>(table: &'t TableMeta, key: &str) -> Option<&'t Col
     columns.find(|c| matches!(&c.field, Field::Attr(k) if k == key))
 }
 
-pub(super) fn may_have_maps(column: &ColumnMeta) -> bool {
-    matches!(column.kind, None | Some(CellKind::Map))
+/// The kinds of the values that `key` has in the spill column; `None` if it has none there.
+fn spilled_kinds(pages: &mut Pages<'_>, table: &TableMeta, key: &str) -> Result<Option<ValueKinds>, StorageError> {
+    match SpillColumn::find(table)? {
+        Some(spill) => Ok(pages.spilled_keys(&spill)?.get(key)),
+        None => Ok(None),
+    }
 }
 
-/// The column an attribute of this table has, and whether values may hide in the spill column or in maps.
-pub(super) fn attr_places<'t>(table: &'t TableMeta, key: &str) -> (Option<&'t ColumnMeta>, bool) {
-    let in_maps = || map_keys(key).any(|(map, _)| attr_column(table, map).is_some_and(may_have_maps));
-    let elsewhere = table.columns.iter().any(|c| c.field == Field::Spill) || in_maps();
-    (attr_column(table, key), elsewhere)
+/// Whether the value of `key` may be a map in some row.
+fn may_be_map(pages: &mut Pages<'_>, table: &TableMeta, key: &str) -> Result<bool, StorageError> {
+    if attr_column(table, key).is_some_and(|column| matches!(column.kind, None | Some(CellKind::Map))) {
+        return Ok(true);
+    }
+    Ok(spilled_kinds(pages, table, key)?.is_some_and(|kinds| kinds.contains(CellKind::Map)))
+}
+
+/// Whether an attribute may have values outside its own column: in the spill column, or inside maps.
+pub(super) fn may_be_elsewhere(pages: &mut Pages<'_>, table: &TableMeta, key: &str) -> Result<bool, StorageError> {
+    for (map, _) in map_keys(key) {
+        if may_be_map(pages, table, map)? {
+            return Ok(true);
+        }
+    }
+    Ok(spilled_kinds(pages, table, key)?.is_some())
 }

@@ -190,7 +190,7 @@ impl RowSource for BlockRows<'_> {
     }
 
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool {
-        prune::may_be_within(self.header(), column, min, max)
+        prune::may_be_within(self.header(), &mut self.pages, column, min, max)
     }
 
     fn has_weights(&self) -> bool {

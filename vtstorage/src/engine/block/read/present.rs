@@ -1,15 +1,16 @@
 //! Which columns rows of a block show something in, counted column by column.
 
-use super::attributes::may_have_maps;
+use super::attributes::may_be_elsewhere;
 use super::{BlockRows, nested, values};
+use crate::engine::batch::CellKind;
 use crate::engine::block::header::{Field, TableMeta};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, RowSet, RowSource, Values};
+use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
 use common::query::{
-    AttrLevel, Column, EVENT_FIELDS, EventField, LINK_FIELDS, LinkField, SPAN_FIELDS, SpanField, has_text, inner_keys,
-    present_keys,
+    AttrLevel, Column, EVENT_FIELDS, EventField, LINK_FIELDS, LinkField, SPAN_FIELDS, SpanField, has_text, present_keys,
 };
-use common::value::{AttrValue, Attribute};
+use common::value::AttrValue;
+use hashbrown::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Takes a column and how many rows show it.
@@ -29,16 +30,7 @@ impl BlockRows<'_> {
         self.count_fields(wanted, check, visit)?;
         self.count_origins(AttrLevel::Resource, wanted, visit)?;
         self.count_origins(AttrLevel::Scope, wanted, visit)?;
-        let columns = &self.header().columns;
-        for key in self.keys(&columns.spans, wanted)? {
-            check()?;
-            let column = Column::span(key);
-            let count = match self.load(&column, wanted)? {
-                Some(loaded) => count(&loaded, Shows::All, wanted),
-                None => 0,
-            };
-            report(column, count, visit);
-        }
+        self.count_attributes(wanted, check, visit)?;
         self.count_events(wanted, check, visit)?;
         self.count_links(wanted, check, visit)
     }
@@ -47,13 +39,16 @@ impl BlockRows<'_> {
     pub fn attributes(&mut self, wanted: &RowSet) -> Result<BTreeSet<Column>, StorageError> {
         let columns = &self.header().columns;
         let all = |table: &TableMeta| RowSet::of_range(table.rows, 0..table.rows);
-        let of_spans = self.keys(&columns.spans, wanted)?.into_iter().map(Column::span);
+        let of_spans = self
+            .candidate_keys(&columns.spans, wanted)?
+            .into_iter()
+            .map(Column::span);
         let of_events = self
-            .keys(&columns.events, &all(&columns.events))?
+            .candidate_keys(&columns.events, &all(&columns.events))?
             .into_iter()
             .map(Column::event);
         let of_links = self
-            .keys(&columns.links, &all(&columns.links))?
+            .candidate_keys(&columns.links, &all(&columns.links))?
             .into_iter()
             .map(Column::link);
         Ok(of_spans.chain(of_events).chain(of_links).collect())
@@ -70,6 +65,7 @@ impl BlockRows<'_> {
             let column = Column::Field(field);
             let count = match field {
                 SpanField::TraceId | SpanField::SpanId | SpanField::Duration => u64::from(wanted.count()),
+                SpanField::ParentSpanId => u64::from(wanted.count() - self.without_parent(wanted)?.count()),
                 _ => self
                     .load(&column, wanted)?
                     .map_or(0, |loaded| count(&loaded, Shows::NonEmpty, wanted)),
@@ -98,31 +94,66 @@ impl BlockRows<'_> {
         Ok(())
     }
 
-    /// The keys of a table, and those inside of the maps of these rows.
-    fn keys(&mut self, table: &TableMeta, wanted: &RowSet) -> Result<Vec<String>, StorageError> {
-        let mut keys = Vec::new();
-        for (number, column) in table.columns.iter().enumerate() {
-            match &column.field {
-                Field::Attr(key) => {
-                    keys.push(key.clone());
-                    if may_have_maps(column)
-                        && let Some(loaded) = self.column(table, number, wanted)?
-                    {
-                        values::each_map(&loaded).for_each(|(_, entries)| inner_keys(key, entries, &mut keys));
-                    }
-                }
-                Field::Spill => {
-                    let spilled = self.column(table, number, wanted)?;
-                    for (_, entries) in spilled.iter().flat_map(values::each_map) {
-                        keys_of(entries, &mut keys);
-                    }
-                }
-                _ => {}
+    /// Attributes of the spans themselves. The shapes of rows give the count of most of them, so their values are not read.
+    fn count_attributes(
+        &mut self,
+        wanted: &RowSet,
+        check: &mut Check<'_>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), StorageError> {
+        let table = &self.header().columns.spans;
+        let mut plain_counts = HashMap::new();
+        for (column, count) in table.columns.iter().zip(self.column_counts(table, wanted)?) {
+            if let Field::Attr(key) = &column.field
+                && column.kind.is_some_and(CellKind::is_plain)
+                && !may_be_elsewhere(&mut self.pages, table, key)?
+            {
+                plain_counts.insert(key.as_str(), u64::from(count));
             }
         }
-        keys.sort_unstable();
-        keys.dedup();
-        Ok(keys)
+        for key in self.candidate_keys(table, wanted)? {
+            check()?;
+            let known = plain_counts.get(key.as_str()).copied();
+            let column = Column::span(key);
+            let count = match known {
+                Some(count) => count,
+                None => self
+                    .load(&column, wanted)?
+                    .map_or(0, |loaded| count_shown(&loaded, wanted)),
+            };
+            report(column, count, visit);
+        }
+        Ok(())
+    }
+
+    /// As [`Self::link_values`], but for ids it only says which links have one. Loading ids would read the whole rows of their spans.
+    fn link_presence(&mut self, field: &LinkField, owners: &[(u32, u32)]) -> Result<Option<Loaded>, StorageError> {
+        // A link without a stored id refers to the trace of its span, or to the span's parent, which a root lacks.
+        let (stored, spans_without_default) = match field {
+            LinkField::TraceId => (Field::LinkTrace, RowSet::empty(self.rows())),
+            LinkField::SpanId => (Field::LinkSpan, self.roots()?),
+            _ => return self.link_values(field, owners),
+        };
+        let has_default = |(span, _): &(u32, u32)| !spans_without_default.contains(*span);
+        let mut has_id: Vec<bool> = owners.iter().map(has_default).collect();
+        let table = &self.header().columns.links;
+        let all = RowSet::of_range(table.rows, 0..table.rows);
+        if let Some(Loaded { rows, values }) = self.of_table(table, &stored, &all)? {
+            let ids = values::into_list(values);
+            for (link, id) in rows.row_numbers(ids.len()).zip(&ids) {
+                if let Some(has_id) = has_id.get_mut(link as usize) {
+                    *has_id = matches!(id, AttrValue::Bytes(id) if id.iter().any(|byte| *byte != 0));
+                }
+            }
+        }
+        let links: Vec<u32> = (0..)
+            .zip(has_id)
+            .filter_map(|(link, has_id)| has_id.then_some(link))
+            .collect();
+        Ok(Some(Loaded {
+            values: Values::Bool(vec![true; links.len()]),
+            rows: LoadedRows::Sparse(links),
+        }))
     }
 
     fn count_events(
@@ -153,7 +184,7 @@ impl BlockRows<'_> {
             end: Field::LinksEnd,
             fields: LINK_FIELDS.to_vec(),
             attribute: |key| LinkField::Attr(key.into()),
-            values: Self::link_values,
+            values: Self::link_presence,
             column: |field, index| Column::Link { field, index },
         };
         self.count_nested(links, wanted, check, visit)
@@ -169,7 +200,10 @@ impl BlockRows<'_> {
         let spans = &self.header().columns.spans;
         let owners = nested::owners(self.pages(), spans, &nested.end)?;
         let all = RowSet::of_range(nested.table.rows, 0..nested.table.rows);
-        let keys = self.keys(nested.table, &all)?.into_iter().map(nested.attribute);
+        let keys = self
+            .candidate_keys(nested.table, &all)?
+            .into_iter()
+            .map(nested.attribute);
         let fields = nested.fields.into_iter().map(|field| (field, Shows::NonEmpty));
         for (field, shows) in fields.chain(keys.map(|key| (key, Shows::All))) {
             check()?;
@@ -204,16 +238,6 @@ fn report(column: Column, count: u64, visit: &mut Visit<'_>) {
     }
 }
 
-/// The keys of a list of attributes, and those inside of its maps.
-fn keys_of(attributes: &[Attribute], keys: &mut Vec<String>) {
-    for Attribute { key, value } in attributes {
-        keys.push(key.to_string());
-        if let AttrValue::Map(entries) = value {
-            inner_keys(key, entries, keys);
-        }
-    }
-}
-
 /// Which values of a column are shown to people.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shows {
@@ -221,6 +245,11 @@ enum Shows {
     All,
     /// Of other fields only what says something
     NonEmpty,
+}
+
+/// The wanted rows that show a value of an attribute.
+pub(super) fn count_shown(loaded: &Loaded, wanted: &RowSet) -> u64 {
+    count(loaded, Shows::All, wanted)
 }
 
 /// The wanted rows with a value that is shown.

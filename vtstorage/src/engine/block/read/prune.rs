@@ -1,6 +1,6 @@
 //! What a block surely does not hold, told from its header and membership filters.
 
-use super::attributes::attr_places;
+use super::attributes::{attr_column, may_be_elsewhere};
 use crate::engine::batch::CellKind;
 use crate::engine::block::header::{BlockColumns, BlockHeader, ColumnData, ColumnMeta, may_have_key};
 use crate::engine::block::membership;
@@ -38,7 +38,7 @@ pub(super) fn may_contain(
             field: EventField::Name,
             ..
         } => (Some(&columns.event.name), false),
-        _ => match places_of(columns, column) {
+        _ => match places_of(pages, columns, column)? {
             Some(places) => places,
             None => return Ok(true),
         },
@@ -50,8 +50,12 @@ pub(super) fn may_contain(
     }
 }
 
-/// [`attr_places`] of an attribute of spans, events or links; `None` for other columns.
-fn places_of<'h>(columns: &'h BlockColumns, column: &Column) -> Option<(Option<&'h ColumnMeta>, bool)> {
+/// The column of an attribute of spans, events or links, and whether it [may be elsewhere](may_be_elsewhere) too; `None` for other columns.
+fn places_of<'h>(
+    pages: &mut Pages<'_>,
+    columns: &'h BlockColumns,
+    column: &Column,
+) -> Result<Option<(Option<&'h ColumnMeta>, bool)>, StorageError> {
     let (table, key) = match column {
         Column::Attr {
             level: AttrLevel::Span,
@@ -65,9 +69,9 @@ fn places_of<'h>(columns: &'h BlockColumns, column: &Column) -> Option<(Option<&
             field: LinkField::Attr(key),
             ..
         } => (&columns.links, key),
-        _ => return None,
+        _ => return Ok(None),
     };
-    Some(attr_places(table, key))
+    Ok(Some((attr_column(table, key), may_be_elsewhere(pages, table, key)?)))
 }
 
 fn column_may_contain(pages: &mut Pages<'_>, meta: &ColumnMeta, text: &str) -> Result<bool, StorageError> {
@@ -104,7 +108,7 @@ fn int_within(meta: &ColumnMeta, min: i64, max: i64) -> bool {
 }
 
 /// See [`crate::engine::rows::RowSource::may_be_within`].
-pub(super) fn may_be_within(header: &BlockHeader, column: &Column, min: f64, max: f64) -> bool {
+pub(super) fn may_be_within(header: &BlockHeader, pages: &mut Pages<'_>, column: &Column, min: f64, max: f64) -> bool {
     let columns = &header.columns;
     let overlaps = |least: f64, greatest: f64| least <= max && min <= greatest;
     let (meta, may_be_elsewhere) = match column {
@@ -118,9 +122,10 @@ pub(super) fn may_be_within(header: &BlockHeader, column: &Column, min: f64, max
             key,
         } => return may_have_key(&header.scope_keys, key),
         Column::Field(SpanField::Start) => return overlaps(header.min_start as f64, header.max_start as f64),
-        _ => match places_of(columns, column) {
-            Some(places) => places,
-            None => return true,
+        _ => match places_of(pages, columns, column) {
+            Ok(Some(places)) => places,
+            // Loading the column reports the error.
+            Ok(None) | Err(_) => return true,
         },
     };
     let Some(meta) = meta else { return may_be_elsewhere };

@@ -10,7 +10,7 @@ use crate::engine::error::StorageError;
 use crate::engine::numbers::Numbers;
 use crate::engine::rows::{Loaded, LoadedRows, RowSet, Texts, Values};
 use common::otlp::wire::WireError;
-use common::value::{AttrValue, Attribute, find};
+use common::value::{AttrValue, Attribute};
 use std::ops::Range;
 
 /// Values of one column, gathered range by range.
@@ -185,6 +185,11 @@ pub(super) fn with_inner(
     for (row, entries) in maps.into_iter().flat_map(each_map) {
         found.extend(find(entries).map(|value| (row, value.clone())));
     }
+    with_fallback(column, found)
+}
+
+/// A column's values, and for rows without one their value in `found`.
+pub(super) fn with_fallback(column: Option<Loaded>, found: Vec<(u32, AttrValue)>) -> Option<Loaded> {
     if found.is_empty() {
         return column;
     }
@@ -197,11 +202,6 @@ pub(super) fn with_inner(
     all.sort_by_key(|(row, _)| *row);
     all.dedup_by_key(|(row, _)| *row);
     from_pairs(all)
-}
-
-/// Whether any row's map has a map for `key`.
-pub(super) fn has_map(maps: &Loaded, key: &str) -> bool {
-    each_map(maps).any(|(_, entries)| matches!(find(entries, key), Some(AttrValue::Map(_))))
 }
 
 /// The values that are maps, with their rows.

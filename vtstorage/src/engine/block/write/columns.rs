@@ -3,6 +3,7 @@
 use super::dictionary::Dictionary;
 use crate::engine::batch::CellKind;
 use crate::engine::block::header::{ColumnData, ColumnMeta, Field};
+use crate::engine::block::spilled_keys::SpilledKeysBuilder;
 use crate::engine::block::{ChunkId, membership};
 use crate::engine::codec::ints::IntUse;
 use crate::engine::codec::{
@@ -164,6 +165,9 @@ impl<'a> ColumnBuilder<'a> {
             }
             Gathered::Owned(values) => {
                 meta.data = ColumnData::Texts(streams.texts(&values)?);
+                if meta.field == Field::Spill && values.len() > MIN_FILTERED {
+                    meta.filter = Some(encode_spilled_keys(&values, streams)?);
+                }
             }
             Gathered::Mixed(values) => {
                 let values: Vec<Vec<u8>> = values.iter().map(mixed_bytes).collect();
@@ -237,8 +241,15 @@ fn mixed_bytes((kind, bits, bytes): &(CellKind, u64, &[u8])) -> Vec<u8> {
     out
 }
 
-/// Columns with fewer distinct texts have no filter: their dictionary is as quick.
+/// Columns with fewer distinct texts have no filter: their dictionary is as quick. Nor does a shorter spill column list its keys.
 const MIN_FILTERED: usize = 64;
+
+fn encode_spilled_keys(lists: &[Vec<u8>], streams: &mut Streams) -> Result<Segments, StorageError> {
+    let mut keys = SpilledKeysBuilder::default();
+    lists.iter().try_for_each(|list| keys.add(list))?;
+    let bytes = keys.finish().to_bytes(&mut streams.packer)?;
+    Ok(streams.blob(&bytes))
+}
 
 fn encode_texts<'a>(
     values: Vec<&'a [u8]>,

@@ -6,6 +6,7 @@
 mod catalogue;
 mod columns;
 mod dictionary;
+mod frequent_keys;
 mod intrinsics;
 mod order;
 mod origins;
@@ -54,7 +55,7 @@ fn encode_block(
 ) -> Result<EncodedBlock, StorageError> {
     let sources = repeats::join_rows(&mut batches, &mut rows, options.max_columns)?;
     let spans = rows.tenants.iter().map(|(_, rows)| rows.len()).sum();
-    let mut writer = Writer::new(&batches, spans, options);
+    let mut writer = Writer::new(&batches, spans, options)?;
     for (tenant, rows) in &rows.tenants {
         writer.tenant(*tenant, rows);
     }
@@ -86,16 +87,16 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// For so many spans.
-    fn new(batches: &'a [Arc<SpanBatch>], spans: usize, options: &BlockOptions) -> Self {
+    fn new(batches: &'a [Arc<SpanBatch>], spans: usize, options: &BlockOptions) -> Result<Self, StorageError> {
         let maps = |b: &Arc<SpanBatch>| [&b.spans, &b.event_cells, &b.link_cells].map(ColumnMap::of);
-        Self {
+        Ok(Self {
             batches,
             intrinsics: Intrinsics::with_capacity(spans),
             names: ColumnBuilder::new(Field::Attr(String::new())),
-            spans: TableBuilder::new(options.max_columns),
+            spans: TableBuilder::new(batches, |b| (&b.spans, b.rows.len()), options.max_columns)?,
             event_names: ColumnBuilder::new(Field::Attr(String::new())),
-            events: TableBuilder::new(options.max_columns),
-            links: TableBuilder::new(options.max_columns),
+            events: TableBuilder::new(batches, |b| (&b.event_cells, b.events.len()), options.max_columns)?,
+            links: TableBuilder::new(batches, |b| (&b.link_cells, b.links.len()), options.max_columns)?,
             maps: batches.iter().map(maps).collect(),
             resources: Origins::new(batches, |b| &b.resources),
             scopes: Origins::new(batches, |b| &b.scopes),
@@ -107,7 +108,7 @@ impl<'a> Writer<'a> {
             max_duration: 0,
             links_end: 0,
             events_end: 0,
-        }
+        })
     }
 
     fn rows(&self) -> u32 {

@@ -1,14 +1,17 @@
 //! Tables under construction: the sparse columns of spans, events or links, and the shape of each row.
 
 use super::columns::{ColumnBuilder, Streams};
-use crate::engine::batch::{Cell, CellColumn, CellKind, CellTable, SpanBatch};
+use super::frequent_keys::{TableSelector, frequent_keys};
+use crate::engine::batch::{Cell, CellColumn, CellKind, CellTable, SpanBatch, SpilledAttribute, spilled_attributes};
 use crate::engine::block::header::{Field, TableMeta};
 use crate::engine::block::layout::{Layout, Shape};
 use crate::engine::codec::IntKind;
 use crate::engine::codec::ints::IntUse;
 use crate::engine::error::StorageError;
+use common::otlp::view::ValueView;
 use common::span::weight::STANDS_FOR;
-use hashbrown::{HashMap, HashTable};
+use hashbrown::{HashMap, HashSet, HashTable};
+use std::sync::Arc;
 
 /// The most attributes that get a column of their own, whatever the flags say: streams have numbers of 16 bits, and a column takes up
 /// to three on each of the three levels.
@@ -17,6 +20,8 @@ const MOST_COLUMNS: usize = 7_000;
 /// The sparse columns of one level, growing row by row.
 pub(super) struct TableBuilder<'a> {
     max_columns: usize,
+    /// The keys that get a column; `None` if the first `max_columns` keys do
+    chosen_keys: Option<HashSet<&'a [u8]>>,
     columns: Vec<ColumnBuilder<'a>>,
     attrs: HashMap<&'a [u8], u16>,
     fields: Vec<(Field, u16)>,
@@ -46,9 +51,16 @@ impl ColumnMap {
 }
 
 impl<'a> TableBuilder<'a> {
-    pub(super) fn new(max_columns: usize) -> Self {
-        Self {
-            max_columns: max_columns.min(MOST_COLUMNS),
+    /// For rows of one table of `batches`.
+    pub(super) fn new(
+        batches: &'a [Arc<SpanBatch>],
+        table: TableSelector,
+        max_columns: usize,
+    ) -> Result<Self, StorageError> {
+        let max_columns = max_columns.min(MOST_COLUMNS);
+        Ok(Self {
+            max_columns,
+            chosen_keys: frequent_keys(batches, table, max_columns)?,
             columns: Vec::new(),
             attrs: HashMap::new(),
             fields: Vec::new(),
@@ -57,7 +69,7 @@ impl<'a> TableBuilder<'a> {
             shapes: Vec::new(),
             by_shape: HashTable::new(),
             row_shapes: Vec::new(),
-        }
+        })
     }
 
     /// Adds the cells of a row.
@@ -100,7 +112,11 @@ impl<'a> TableBuilder<'a> {
         if let Some(column) = self.attrs.get(key) {
             return Target::Column(*column);
         }
-        if self.attrs.len() >= self.max_columns && name != STANDS_FOR {
+        let gets_column = match &self.chosen_keys {
+            Some(chosen) => chosen.contains(key),
+            None => self.attrs.len() < self.max_columns,
+        };
+        if !gets_column && name != STANDS_FOR {
             return Target::Spill;
         }
         let column = self.add(Field::Attr(name.to_owned()));
@@ -137,10 +153,40 @@ impl<'a> TableBuilder<'a> {
     }
 
     /// Puts a cell without a column of its own into the row's spill.
-    fn spill(&mut self, batch: &SpanBatch, table: &CellTable, cell: &Cell, bytes: &[u8]) {
+    fn spill(&mut self, batch: &SpanBatch, table: &CellTable, cell: &Cell, bytes: &'a [u8]) {
         match table.columns.get(usize::from(cell.column)) {
             Some(CellColumn::Attr(key)) => batch.write_cell(batch.text(*key), cell, &mut self.spilled),
+            _ if self.chosen_keys.is_some() => {
+                // There is no error: `frequent_keys` has parsed every list.
+                for attribute in spilled_attributes(bytes).map_while(Result::ok) {
+                    self.add_spilled(attribute);
+                }
+            }
             _ => self.spilled.extend_from_slice(bytes),
+        }
+    }
+
+    /// Adds an attribute that had no column in its batch. The block may have one for it.
+    fn add_spilled(&mut self, attribute: SpilledAttribute<'a>) {
+        let target = match attribute.key {
+            // A weight is never spilled, so this is a repeated key, which must not count as one.
+            STANDS_FOR => Target::Spill,
+            key => self.attr(key.as_bytes(), key),
+        };
+        match target {
+            // Only the first value of a repeated key goes into its column.
+            Target::Column(column) if !self.shape.contains(&column) => {
+                let (bits, bytes) = match attribute.value {
+                    ValueView::Empty => (0, &[][..]),
+                    ValueView::Bool(value) => (u64::from(value), &[][..]),
+                    ValueView::Int(value) => (value.cast_unsigned(), &[][..]),
+                    ValueView::Double(value) => (value.to_bits(), &[][..]),
+                    ValueView::Str(text) => (0, text.as_bytes()),
+                    ValueView::Bytes(bytes) | ValueView::Array(bytes) | ValueView::Map(bytes) => (0, bytes),
+                };
+                self.push(column, CellKind::from_value(&attribute.value), bits, bytes);
+            }
+            _ => attribute.append_to(&mut self.spilled),
         }
     }
 

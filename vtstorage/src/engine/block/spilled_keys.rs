@@ -1,0 +1,133 @@
+//! The list of the keys in a table's spill column. It lets queries for all other keys skip that column, and lists attribute names
+//! without reading values.
+//!
+//! It is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it is missing, readers
+//! compute it from the column.
+
+use crate::engine::batch::{CellKind, spilled_attributes};
+use crate::engine::codec::{Packer, Unpacker};
+use crate::engine::error::StorageError;
+use crate::engine::rows::Texts;
+use common::otlp::wire::WireError;
+use hashbrown::HashMap;
+
+/// The first byte of a stored list.
+const FORMAT: u8 = 1;
+
+/// No list is larger than this when decompressed.
+const MAX_BYTES: usize = 1 << 30;
+
+/// The kinds of the values of one key: a bit for each [`CellKind`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ValueKinds(u8);
+
+impl ValueKinds {
+    fn add(&mut self, kind: CellKind) {
+        self.0 |= 1 << kind as u8;
+    }
+
+    pub(super) fn contains(self, kind: CellKind) -> bool {
+        self.0 & (1 << kind as u8) != 0
+    }
+
+    /// Whether all of them are [plain](CellKind::is_plain).
+    pub(super) fn are_plain(self) -> bool {
+        let mut kinds = (0..u8::BITS as u8).filter_map(CellKind::from_number);
+        kinds.all(|kind| kind.is_plain() || !self.contains(kind))
+    }
+}
+
+/// The distinct keys of a spill column, in ascending order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct SpilledKeys {
+    keys: Texts,
+    /// The [`ValueKinds`] of each key
+    kinds: Vec<u8>,
+}
+
+/// Collects the keys of spill lists.
+#[derive(Default)]
+pub(super) struct SpilledKeysBuilder(HashMap<String, ValueKinds>);
+
+impl SpilledKeysBuilder {
+    /// Adds the spill list of one row.
+    pub(super) fn add(&mut self, list: &[u8]) -> Result<(), WireError> {
+        for attribute in spilled_attributes(list) {
+            let attribute = attribute?;
+            let kinds = self.0.entry_ref(attribute.key).or_default();
+            kinds.add(CellKind::from_value(&attribute.value));
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> SpilledKeys {
+        let mut sorted: Vec<(String, ValueKinds)> = self.0.into_iter().collect();
+        sorted.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        let mut list = SpilledKeys::default();
+        for (key, kinds) in sorted {
+            list.keys.push(key.as_bytes());
+            list.kinds.push(kinds.0);
+        }
+        list
+    }
+}
+
+impl SpilledKeys {
+    /// The kinds of the values of `key`; `None` if no row has it in the spill column.
+    pub(super) fn get(&self, key: &str) -> Option<ValueKinds> {
+        let mut candidates = 0..self.keys.len();
+        while !candidates.is_empty() {
+            let middle = candidates.start.midpoint(candidates.end);
+            match self.keys.get(middle).cmp(key.as_bytes()) {
+                std::cmp::Ordering::Less => candidates.start = middle + 1,
+                std::cmp::Ordering::Greater => candidates.end = middle,
+                std::cmp::Ordering::Equal => return self.kinds.get(middle).copied().map(ValueKinds),
+            }
+        }
+        None
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, ValueKinds)> {
+        // Keys were validated when they were ingested.
+        let keys = self.keys.iter().map(|key| std::str::from_utf8(key).unwrap_or_default());
+        keys.zip(self.kinds.iter().copied().map(ValueKinds))
+    }
+
+    /// Bytes of memory held.
+    pub(super) fn size(&self) -> usize {
+        self.keys.size() + self.kinds.len()
+    }
+
+    /// The format number, then, compressed: the bytes of all keys, the length of each, and the kinds of each.
+    pub(super) fn to_bytes(&self, packer: &mut Packer) -> Result<Vec<u8>, StorageError> {
+        let lengths: Vec<u32> = self.keys.iter().map(|key| key.len() as u32).collect();
+        let fields = (self.keys.parts().0, lengths, self.kinds.as_slice());
+        let fields = postcard::to_stdvec(&fields).map_err(corrupt)?;
+        let mut out = vec![FORMAT];
+        packer.pack(&fields, &mut out)?;
+        Ok(out)
+    }
+
+    /// `None` for the format of a later release.
+    pub(super) fn from_bytes(bytes: &[u8], unpacker: &mut Unpacker) -> Result<Option<Self>, StorageError> {
+        let Some(packed) = bytes.strip_prefix(&[FORMAT]) else {
+            return Ok(None);
+        };
+        let fields = unpacker.unpack(packed, MAX_BYTES)?;
+        let (keys, mut ends, kinds): (&[u8], Vec<u32>, &[u8]) = postcard::from_bytes(&fields).map_err(corrupt)?;
+        let mut total = 0u32;
+        for end in &mut ends {
+            total = total.saturating_add(*end);
+            *end = total;
+        }
+        let keys = Texts::from_parts(keys.to_vec(), ends).filter(|keys| keys.len() == kinds.len());
+        Ok(Some(Self {
+            keys: keys.ok_or_else(|| corrupt("the lengths do not match the keys"))?,
+            kinds: kinds.to_vec(),
+        }))
+    }
+}
+
+fn corrupt(why: impl std::fmt::Display) -> StorageError {
+    StorageError::corrupt("list of spilled keys", why.to_string())
+}
