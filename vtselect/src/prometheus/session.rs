@@ -5,7 +5,7 @@ use super::compute::{Value, compute};
 use super::error::ApiError;
 use super::label::{Attributes, Labels};
 use super::lower::Steps;
-use super::metric::NAME;
+use super::metric::{Family, NAME};
 use super::program::Program;
 use super::request::Call;
 use super::selection::{Prepared, Scale, Selection};
@@ -15,6 +15,7 @@ use super::usage::priced;
 use crate::query::{GigabytePrice, QueryRequest, QuerySession};
 use common::ids::TenantId;
 use common::query::{Answer, CatalogueQuery, Column, Filter, Groups, Plan, Shape};
+use common::time::TimeRange;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ pub(super) struct PromqlSession {
     session: QuerySession,
     tenant: TenantId,
     gigabyte_price: Option<GigabytePrice>,
-    attributes: Option<Attributes>,
+    /// The result of the last lookup, and the time range that it covers
+    attributes: Option<(TimeRange, Attributes)>,
     shared_plans: Arc<SharedPlans>,
 }
 
@@ -86,17 +88,23 @@ impl PromqlSession {
         Ok(answer)
     }
 
-    /// The attributes that can be labels.
-    pub(super) async fn attributes(&mut self) -> Result<Attributes, ApiError> {
-        if let Some(known) = &self.attributes {
+    /// The attributes that can be labels: at least those of the spans in `range`.
+    async fn attributes(&mut self, range: TimeRange) -> Result<Attributes, ApiError> {
+        if let Some((known_range, known)) = &self.attributes
+            && known_range.start <= range.start
+            && range.end <= known_range.end
+        {
             return Ok(known.clone());
         }
-        let plan = Plan::catalogue(self.tenant, CatalogueQuery::AttributeNames);
+        let plan = Plan {
+            range,
+            ..Plan::catalogue(self.tenant, CatalogueQuery::AttributeNames)
+        };
         let Answer::AttributeNames(names) = self.ask(plan).await? else {
             return Err(ApiError::unexpected());
         };
         let attributes = Attributes::new(&names);
-        self.attributes = Some(attributes.clone());
+        self.attributes = Some((range, attributes.clone()));
         Ok(attributes)
     }
 
@@ -105,8 +113,9 @@ impl PromqlSession {
     pub(super) async fn attributes_of(&mut self, selection: Selection) -> Result<Option<Attributes>, ApiError> {
         let plan = self.prepare(selection).await?.plan;
         if plan.filter == Filter::All {
-            return Ok(Some(self.attributes().await?));
+            return Ok(Some(self.attributes(TimeRange::ALL).await?));
         }
+        self.session.context().set_names_only();
         let shape = Shape::Columns;
         let Answer::Columns { spans, .. } = self.ask(Plan { shape, ..plan }).await? else {
             return Err(ApiError::unexpected());
@@ -120,9 +129,15 @@ impl PromqlSession {
 
     /// A selection with its plan.
     pub(super) async fn prepare(&mut self, selection: Selection) -> Result<Prepared, ApiError> {
-        let attributes = match selection.needs_attributes() {
-            true => self.attributes().await?,
-            false => Attributes::default(),
+        let range = match selection.metric.of {
+            // The other side of a call may start outside the range, and usage is recorded by the hour.
+            Family::Calls | Family::Usage | Family::UsageByKey => TimeRange::ALL,
+            Family::Spans | Family::CollectorSpans | Family::Resources | Family::GenAi(_) => selection.windows.range(),
+        };
+        let attributes = if selection.needs_attributes() {
+            self.attributes(range).await?
+        } else {
+            Attributes::default()
         };
         Ok(selection.prepare(self.tenant, &attributes)?)
     }

@@ -171,7 +171,18 @@ impl QueryRunner {
 
     /// The whole answer to `plan`. Dropping the future cancels the query.
     pub async fn run(&self, plan: Plan, asked: QueryRequest) -> Result<QueryAnswer, QueryError> {
+        self.run_with_hint(plan, asked, |_| {}).await
+    }
+
+    /// As [`Self::run`]. `hint` tells stores what they may leave out, such as [`QueryContext::set_names_only`].
+    pub async fn run_with_hint(
+        &self,
+        plan: Plan,
+        asked: QueryRequest,
+        hint: impl FnOnce(&QueryContext) + Send,
+    ) -> Result<QueryAnswer, QueryError> {
         let session = self.begin(plan.tenant, None, asked).await?;
+        hint(session.context());
         let answer = session.whole(plan).await?;
         session.answered();
         Ok(QueryAnswer {

@@ -13,6 +13,7 @@ use axum::extract::FromRequestParts;
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap};
+use common::contract::QueryContext;
 use common::ids::TenantId;
 use common::query::scalar::parse_duration;
 use common::query::{Filter, Plan, Shape};
@@ -89,13 +90,23 @@ impl Call {
 
     /// The answer to a plan, in part where that is allowed.
     pub(super) async fn ask(&self, api: &TempoApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
-        let mut whole = api.runner.run(plan.clone(), self.asked()?).await?;
+        self.ask_with_hint(api, plan, |_| {}).await
+    }
+
+    /// As [`Self::ask`]. `hint` tells stores what they may leave out.
+    pub(super) async fn ask_with_hint(
+        &self,
+        api: &TempoApi,
+        plan: Plan,
+        hint: impl Fn(&QueryContext) + Copy + Send,
+    ) -> Result<QueryAnswer, ApiError> {
+        let mut whole = api.runner.run_with_hint(plan.clone(), self.asked()?, hint).await?;
         for tenant in &self.others.0 {
             let of_other = Plan {
                 tenant: *tenant,
                 ..plan.clone()
             };
-            let more = api.runner.run(of_other, self.asked()?).await?;
+            let more = api.runner.run_with_hint(of_other, self.asked()?, hint).await?;
             whole.answer.merge(more.answer);
             whole.answer.finish(&plan);
             whole.partial.include(&more.partial);

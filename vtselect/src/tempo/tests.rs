@@ -5,6 +5,7 @@ mod grafana;
 mod grpc;
 mod links;
 mod parts;
+mod suggestions;
 
 use super::message::streaming_querier_client::StreamingQuerierClient;
 use super::message::{QueryRangeRequest, SearchRequest, SearchTagValuesRequest, SearchTagsRequest};

@@ -27,6 +27,20 @@ impl Call {
         Ok(api.runner.run(plan, self.asked()?).await?)
     }
 
+    /// As [`Self::ask`], for an aggregation of which `groups` groups are enough.
+    pub(super) async fn ask_for_groups(
+        &self,
+        api: &ZipkinApi,
+        plan: Plan,
+        groups: usize,
+    ) -> Result<QueryAnswer, ApiError> {
+        let asked = self.asked()?;
+        Ok(api
+            .runner
+            .run_with_hint(plan, asked, move |query| query.set_enough_groups(groups))
+            .await?)
+    }
+
     /// Waits for the call's turn, which lasts while its answer is written, too.
     pub(super) async fn begin(&self, api: &ZipkinApi) -> Result<QuerySession, ApiError> {
         Ok(api.runner.begin(self.tenant, None, self.asked()?).await?)

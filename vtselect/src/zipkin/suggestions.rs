@@ -17,8 +17,12 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Values that are offered of a tag: the first of the alphabet.
+/// Values that are offered of a tag: the first of the alphabet among those that were read.
 const MOST_VALUES: usize = 1_000;
+
+/// Storage reads the newest spans until it has this many groups. A group is a combination of the values of several columns, so there
+/// may be more groups than values.
+const ENOUGH_GROUPS: usize = 10 * MOST_VALUES;
 
 /// `GET /config.json`, without which the interface does not start.
 pub(super) async fn config() -> Json<Value> {
@@ -74,7 +78,7 @@ async fn values(api: &ZipkinApi, call: &Call, spans: Filter, columns: Vec<Column
             functions: Vec::new(),
         }),
     };
-    let whole = call.ask(api, plan).await?;
+    let whole = call.ask_for_groups(api, plan, ENOUGH_GROUPS).await?;
     let mut texts = BTreeSet::new();
     if let Answer::Groups { groups, .. } = &whole.answer {
         let all = (0..groups.len())

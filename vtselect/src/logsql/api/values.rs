@@ -2,18 +2,22 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use common::query::Column;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{Pipe, Query, pipes};
+use super::super::ast::{FieldTest, Filter, Pipe, Query, pipes};
 use super::super::exec::{ExecError, Flow, Text, json};
-use super::super::fields::{STREAM, STREAM_ID, Stream};
+use super::super::fields::{Field, STREAM, STREAM_ID, Stream};
 use super::super::parse::parse_pipe;
 use super::super::run::Engine;
 use super::super::{ParseContext, quote_if_needed};
 use super::LogsqlApi;
 use super::arguments::Call;
 use super::error::{ApiError, ErrorForm};
+
+/// If at most this many values match `filter`, the most frequent ones are returned. Otherwise any are.
+const RANKED_VALUES: u64 = 1_000;
 
 /// A value and the number of its rows.
 type Hits = (Text, u64);
@@ -77,8 +81,20 @@ async fn respond(api: &LogsqlApi, call: Call, of: Of) -> Result<Response, ApiErr
     match of {
         Of::Label(name) if !known_label(&name) => return Ok(super::handle::json_response(render(Vec::new()))),
         Of::Values(field) | Of::Label(field) => {
-            // A filter on the values, or one value less than there are, needs all of them.
-            let limit = if part.is_empty() && !labels_only { limit } else { 0 };
+            let is_attribute = matches!(Field::of(&field), Field::Column(Column::Attr { .. })) && !field.ends_with('*');
+            let limit = if labels_only || limit == 0 {
+                // The empty value of a label is left out below, so it must not count against the limit.
+                0
+            } else if part.is_empty() {
+                limit
+            } else if is_attribute && query.pipes.is_empty() {
+                // Storage applies the filter, so that it need not return every value.
+                let contains = Filter::Field(field.clone(), FieldTest::Substring(part.clone()));
+                query.filter = Filter::and(vec![query.filter.clone(), contains]);
+                limit.max(RANKED_VALUES)
+            } else {
+                0
+            };
             query.pipes.push(Pipe::FieldValues(pipes::FieldValues { field, limit }));
         }
         Of::Names => query.pipes.push(pipe("field_names")?),

@@ -25,6 +25,10 @@ use common::query::{Plan, Projection, RowsQuery, Shape};
 use super::ast::pipes::{Facets, NamedResult};
 use super::ast::{Filter, Pipe, Query};
 use super::exec::ExecError;
+use super::fields::Field;
+
+/// Storage groups by typed values and LogsQL by strings: `5`, `5.0` and `"5"` are three groups, and one value.
+const MAX_GROUPS_PER_VALUE: usize = 8;
 
 /// A query whose filter has no subqueries, ready to be run.
 pub struct Planned<'q> {
@@ -52,6 +56,17 @@ impl Planned<'_> {
                     | Pipe::Facets(_)
             )
         })
+    }
+
+    /// After how many groups storage may stop, if the query ends with a `field_values` that has a limit. Beyond its limit, that pipe
+    /// returns any values, and no hits.
+    pub fn enough_groups(&self) -> Option<usize> {
+        let Source::Counts(_, Pipe::FieldValues(values)) = &self.source else {
+            return None;
+        };
+        let is_column = matches!(Field::of(&values.field), Field::Column(_));
+        let limit = usize::try_from(values.limit).ok()?;
+        (is_column && limit > 0 && self.pipes.is_empty()).then(|| limit.saturating_mul(MAX_GROUPS_PER_VALUE))
     }
 
     /// Has rows come with their weights.

@@ -115,6 +115,14 @@ impl Engine {
             context: &context,
             planned: &planned,
         };
+        if let Some(groups) = planned.enough_groups() {
+            // The hint holds for the whole request, so it must not outlast this plan. Its subqueries have run already.
+            self.limits().set_enough_groups(groups);
+            let outcome = input.push_through(&mut pipeline, out);
+            self.limits().set_enough_groups(0);
+            outcome?;
+            return pipeline.finish(out);
+        }
         match taker {
             Taker::OfSpans(whole) if planned.is_of_whole_spans() => input.spans(whole),
             _ => {

@@ -9,6 +9,7 @@ use super::super::traceql::attribute::{Intrinsic, Scope};
 use super::tag_values::wanted_spans;
 use axum::extract::State;
 use axum::response::Response;
+use common::contract::QueryContext;
 use common::query::{Answer, AttrLevel, CatalogueQuery, Column, EventField, Filter, LinkField, Plan, ScanStats, Shape};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -102,7 +103,8 @@ async fn keys(
             keys.extend(names.into_iter().map(|(level, key)| (scope_of(level).name(), key)));
         }
     }
-    let whole = call.ask(api, call.recent_plan(filter, Shape::Columns)?).await?;
+    let plan = call.recent_plan(filter, Shape::Columns)?;
+    let whole = call.ask_with_hint(api, plan, QueryContext::set_names_only).await?;
     progress.partial |= whole.partial.is_set();
     if let Answer::Columns { spans, stats } = whole.answer {
         progress.stats = stats;

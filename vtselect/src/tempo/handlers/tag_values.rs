@@ -1,4 +1,4 @@
-//! Which values an attribute has, those of most spans first.
+//! Which values an attribute has, those of most spans first. If it has more than are wanted, only the newest spans are read.
 
 use super::super::TempoApi;
 use super::super::error::ApiError;
@@ -150,6 +150,8 @@ async fn found(api: &TempoApi, call: &Call, attribute: &Attribute) -> Result<(Ve
         let names = names.map(|name| tag_value("string", name.to_string()));
         return Ok((names.collect(), Progress::whole(ScanStats::default(), partial)));
     }
+    // A small limit selects the most frequent values, which takes more than the first few that are found.
+    let enough = limit.max(DEFAULT_LIMIT);
     for (column, of) in columns(attribute) {
         let query = AggregateQuery {
             by: vec![GroupKey {
@@ -163,8 +165,9 @@ async fn found(api: &TempoApi, call: &Call, attribute: &Attribute) -> Result<(Ve
             }],
         };
         let filter = wanted.clone().and(of).and(Filter::Test(column, Predicate::Exists));
+        let plan = call.recent_plan(filter, Shape::Aggregate(query))?;
         let whole = call
-            .ask(api, call.recent_plan(filter, Shape::Aggregate(query))?)
+            .ask_with_hint(api, plan, move |query| query.set_enough_groups(enough))
             .await?;
         progress.partial |= whole.partial.is_set();
         if let Answer::Groups { groups, stats } = whole.answer {

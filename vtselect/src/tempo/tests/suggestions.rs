@@ -1,0 +1,99 @@
+//! What requests for tag names and values tell storage that it may leave out, in Tempo's API and in the others.
+
+use crate::{SelectConfig, http_router};
+use async_trait::async_trait;
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::memory::MemoryStore;
+use common::query::{Filter, Plan, Shape};
+use common::schedule::WorkPool;
+use common::time::UnixNanos;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tower::ServiceExt as _;
+
+#[derive(Clone, Debug)]
+struct RecordedQuery {
+    plan: Plan,
+    is_names_only: bool,
+    enough_groups: Option<usize>,
+}
+
+/// An empty store that records its queries.
+struct RecordingSource {
+    store: MemoryStore,
+    queries: Mutex<Vec<RecordedQuery>>,
+}
+
+#[async_trait]
+impl SpanSource for RecordingSource {
+    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+        self.queries.lock().push(RecordedQuery {
+            plan: plan.clone(),
+            is_names_only: context.is_names_only(),
+            enough_groups: context.enough_groups(),
+        });
+        self.store.query(plan, context).await
+    }
+}
+
+/// The queries that a request for a path below `/select/` sends to storage.
+async fn queries(path: &str) -> Vec<RecordedQuery> {
+    let source = Arc::new(RecordingSource {
+        store: MemoryStore::new(),
+        queries: Mutex::default(),
+    });
+    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let router = http_router(&SelectConfig::default(), source.clone(), pool, None);
+    let request = Request::get(format!("/select/{path}")).body(Body::empty()).unwrap();
+    let response = router.oneshot(request).await.unwrap();
+    assert_eq!(response.status(), 200, "{path}");
+    to_bytes(response.into_body(), usize::MAX).await.unwrap();
+    std::mem::take(&mut *source.queries.lock())
+}
+
+async fn last_query(path: &str) -> RecordedQuery {
+    queries(path).await.pop().unwrap()
+}
+
+#[tokio::test]
+async fn spans_are_counted_only_where_names_come_with_counts() {
+    for (path, is_names_only) in [
+        ("tempo/api/v2/search/tags", true),
+        (
+            "prometheus/api/v1/labels?match%5B%5D=traces_spanmetrics_calls_total%7Bservice%3D%22a%22%7D",
+            true,
+        ),
+        ("logsql/field_names?query=*", false),
+    ] {
+        let query = last_query(path).await;
+        assert_eq!(query.plan.shape, Shape::Columns, "{path}");
+        assert_eq!(query.is_names_only, is_names_only, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn storage_may_stop_only_where_some_values_are_enough() {
+    for (path, enough_groups) in [
+        ("tempo/api/v2/search/tag/span.user/values?limit=3", Some(1_000)),
+        ("tempo/api/v2/search/tag/span.user/values?limit=5000", Some(5_000)),
+        ("zipkin/api/v2/autocompleteValues?key=user", Some(10_000)),
+        ("logsql/field_values?query=*&field=span_attr:user&limit=50", Some(400)),
+        ("logsql/field_values?query=*&field=span_attr:user", None),
+        ("logsql/query?query=*%7Ctop+5+by+(name)", None),
+    ] {
+        assert_eq!(last_query(path).await.enough_groups, enough_groups, "{path}");
+    }
+    let filtered = last_query("logsql/field_values?query=*&field=span_attr:user&limit=50&filter=ann").await;
+    assert_eq!(filtered.enough_groups, Some(8_000));
+    assert_ne!(filtered.plan.filter, Filter::All);
+}
+
+#[tokio::test]
+async fn promql_looks_up_attributes_in_its_own_time_range() {
+    let expression = "sum+by+(http_route)(rate(traces_spanmetrics_calls_total%5B5m%5D))";
+    let all = queries(&format!("prometheus/api/v1/query?query={expression}&time=1000000")).await;
+    assert!(matches!(all[0].plan.shape, Shape::Catalogue(_)), "{all:?}");
+    assert_eq!(all[0].plan.range.start, UnixNanos::from_secs(1_000_000 - 300));
+}
