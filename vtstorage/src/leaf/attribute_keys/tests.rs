@@ -3,7 +3,7 @@
 use super::*;
 use crate::engine::block::header::Field;
 use crate::engine::block::{Block, BlockHeader};
-use crate::engine::rows::Revision;
+use crate::engine::rows::{LoadedColumns, Revision};
 use crate::engine::store::{Catalogue, HeadBatch, View};
 use crate::leaf::aggregate::tests::{comparable, groups};
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, spans, strange_batch};
@@ -276,6 +276,33 @@ fn frequent_keys_get_the_columns_and_are_searched_without_the_spill_column() {
     let (spilled, spill_bytes) = bytes_read("app.flag.7");
     assert_eq!((absent, spilled, bytes_read("user").0), (0, 1, 900));
     assert!(list_bytes < spill_bytes, "{list_bytes} and {spill_bytes} bytes");
+}
+
+#[test]
+fn spilled_values_of_single_rows_are_read_from_their_pages() {
+    // With more than eight pages, one row is not worth an index of the whole column.
+    const SPANS: u32 = 9_000;
+    let numbered = |number: u32| {
+        let attribute = number
+            .is_multiple_of(3)
+            .then(|| Attribute::new("number", i64::from(number)));
+        span(number, attribute.into_iter().collect())
+    };
+    let spans: Vec<Span> = (0..SPANS).map(numbered).collect();
+    let stored = blocks(&[Arc::new(batch(&spans, 1_024))], 0, 0).0.remove(0);
+    let block = stored.open().unwrap();
+    let mut rows = block.rows(Caching::Keep);
+    for row in (0..SPANS).step_by(500) {
+        let want = RowSet::of_range(SPANS, row..row + 1);
+        let columns = [Column::span("number"), Column::Field(SpanField::Start)];
+        let loaded = LoadedColumns::load(&mut rows, &columns, &want).unwrap();
+        let [number, start] = columns.each_ref().map(|column| loaded.row(row).first(column));
+        let Some(AttrValue::Int(start)) = start else {
+            panic!("row {row} starts at {start:?}");
+        };
+        let sent = &spans[(start.cast_unsigned() - NOON) as usize];
+        assert_eq!(number.as_ref(), sent.attributes.first().map(|sent| &sent.value));
+    }
 }
 
 #[test]
