@@ -171,7 +171,7 @@ impl SpanGrouping {
             .collect();
         left.sort_unstable();
         left.dedup();
-        left.retain(|span| range.contains(UnixNanos(spans.node(*span).start)));
+        left.retain(|span| range.contains(UnixNanos(spans.node(*span).start)) && !spans.is_excluded_from_groups(*span));
         let (mut end, mut key, mut text) = (Vec::new(), Vec::new(), String::new());
         for span in left {
             let cells = judge.cells(span);

@@ -4,6 +4,7 @@ use crate::ids::SpanId;
 use crate::span::Span;
 use crate::value::AttrValue;
 use std::cmp::Reverse;
+use std::ops::Range;
 
 /// A span's place in its trace, and what tells it apart from others.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
@@ -56,6 +57,8 @@ pub struct SpanTable {
     nodes: Vec<SpanNode>,
     /// For each column the values with the numbers of their spans, ascending
     cells: Vec<Vec<(u32, AttrValue)>>,
+    /// The numbers of the spans that groups do not count, ascending
+    excluded: Vec<Range<u32>>,
 }
 
 impl SpanTable {
@@ -67,6 +70,7 @@ impl SpanTable {
         Self {
             nodes: Vec::new(),
             cells: vec![Vec::new(); columns],
+            excluded: Vec::new(),
         }
     }
 
@@ -99,6 +103,12 @@ impl SpanTable {
             );
             cells.push((span, value));
         }
+    }
+
+    /// Conditions still see these spans, but groups do not count them. A store that works in slices judges a trace once for each
+    /// slice, and must count each span in only one. Ranges are given in ascending order.
+    pub fn exclude_from_groups(&mut self, spans: Range<u32>) {
+        self.excluded.push(spans);
     }
 
     /// About how much memory the values of columns take.
@@ -145,6 +155,14 @@ impl TraceSpans<'_> {
     /// The span in place `span`.
     pub(super) fn node(&self, span: u32) -> SpanNode {
         self.table.node(self.number(span))
+    }
+
+    /// See [`SpanTable::exclude_from_groups`].
+    pub(super) fn is_excluded_from_groups(&self, span: u32) -> bool {
+        let number = self.number(span);
+        let excluded = &self.table.excluded;
+        let next = excluded.partition_point(|spans| spans.end <= number);
+        excluded.get(next).is_some_and(|spans| spans.contains(&number))
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = SpanNode> + '_ {
