@@ -169,6 +169,33 @@ impl DifferencesQuery {
         };
         frequent.into_iter().map(field).collect()
     }
+
+    /// The attributes that are not among the `most` frequent ones, by the groups without a time. An attribute ranks by its share of the
+    /// selection or of the rest, whichever is greater: one that only the few selected spans have may be their explanation.
+    pub fn rare_attributes(groups: &Groups, most: usize) -> BTreeSet<Column> {
+        let mut all = [0u64; 2];
+        let mut by_attribute: BTreeMap<Column, [u64; 2]> = BTreeMap::new();
+        for counted in Self::counted(groups).filter(|counted| counted.time.is_none()) {
+            let [rest, selection] = match counted.of {
+                CountedOf::All => &mut all,
+                CountedOf::Value(column, _) | CountedOf::Other(column) => by_attribute.entry(column).or_default(),
+                CountedOf::TooMany(_) => continue,
+            };
+            let side = if counted.is_selected { selection } else { rest };
+            *side += counted.spans;
+        }
+        for field in Self::fields() {
+            by_attribute.remove(&field);
+        }
+        let greater_share = |spans: &[u64; 2]| {
+            let sides = spans.iter().zip(all);
+            let shares = sides.map(|(spans, all)| *spans as f64 / all.max(1) as f64);
+            shares.fold(0.0, f64::max)
+        };
+        let mut ranked: Vec<(Column, [u64; 2])> = by_attribute.into_iter().collect();
+        ranked.sort_by(|(_, a), (_, b)| greater_share(b).total_cmp(&greater_share(a)));
+        ranked.into_iter().skip(most).map(|(column, _)| column).collect()
+    }
 }
 
 impl FieldValues {

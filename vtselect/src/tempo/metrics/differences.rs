@@ -29,6 +29,7 @@ use std::sync::Arc;
 const KIND: &str = "__meta_type";
 const ERROR: &str = "__meta_error";
 const TOO_MANY: &str = "__too_many_values__";
+const TOO_MANY_ATTRIBUTES: &str = "__too_many_attributes__";
 
 /// What is compared of the root of each span's trace, with its name.
 const ROOT_FIELDS: [(TraceField, &str); 2] = [
@@ -45,6 +46,7 @@ pub(super) struct Differences {
     spans: Spans,
     selection: Filter,
     values: usize,
+    max_attributes: usize,
     intervals: Intervals,
     /// Whether spans count for those, too, that sampling left out
     extrapolates: bool,
@@ -75,6 +77,7 @@ impl Differences {
             spans: Spans::of(stages)?,
             selection: Spans::condition(selection)?.and(is_between.unwrap_or(Filter::All)),
             values: values.ok_or_else(|| PlanError::Invalid(expected.to_owned()))?,
+            max_attributes: request.max_attributes,
             intervals: request.intervals,
             extrapolates: request.extrapolates,
         })
@@ -93,14 +96,21 @@ impl Differences {
     /// Of which fields the spans may have values that can be counted, as far as single spans tell.
     pub(super) fn plan_of_fields(&self, tenant: TenantId) -> Plan {
         let (filter, stages) = self.spans.stages();
+        // So that an attribute which only selected spans have ranks high among too many.
+        let selection = candidates(&self.selection, &[]);
         Plan {
             filter: candidates(&filter, &stages),
-            ..self.plan_of(tenant, Shape::Differences(DifferencesQuery::new(Filter::None)))
+            ..self.plan_of(tenant, Shape::Differences(DifferencesQuery::new(selection)))
         }
     }
 
-    /// These fields, with all of their values, and those that have too many.
-    pub(super) fn fields_of(groups: &Groups) -> (Vec<FieldValues>, BTreeSet<Column>) {
+    /// The attributes that are left out, by groups that count the values of all fields.
+    pub(super) fn rare_attributes(&self, groups: &Groups) -> BTreeSet<Column> {
+        DifferencesQuery::rare_attributes(groups, self.max_attributes)
+    }
+
+    /// These fields but for the `rare` ones, with all of their values, and those that have too many.
+    pub(super) fn fields_of(groups: &Groups, rare: &BTreeSet<Column>) -> (Vec<FieldValues>, BTreeSet<Column>) {
         let (mut fields, mut too_many) = (BTreeSet::new(), BTreeSet::new());
         for counted in DifferencesQuery::counted(groups) {
             let (of, column) = match counted.of {
@@ -110,6 +120,7 @@ impl Differences {
             };
             of.insert(column);
         }
+        fields.retain(|column| !rare.contains(column));
         let all = |column| FieldValues {
             column,
             values: Vec::new(),
@@ -224,11 +235,14 @@ impl Differences {
         DifferencesQuery { selection, time }
     }
 
-    /// What the groups of all values say, and the values whose courses are still to be asked for.
-    pub(super) fn counts(&self, groups: &Groups) -> (ValueCounts, Vec<FieldValues>) {
-        match self.is_over_time() {
-            true => ValueCounts::over_time(self.intervals, groups, self.values),
-            false => (ValueCounts::together(self.intervals, groups), Vec::new()),
+    /// What the groups of all values say, and the values whose courses are still to be asked for. `rare` are attributes that were not
+    /// asked for.
+    pub(super) fn counts(&self, groups: &Groups, mut rare: BTreeSet<Column>) -> (ValueCounts, Vec<FieldValues>) {
+        rare.extend(self.rare_attributes(groups));
+        if self.is_over_time() {
+            ValueCounts::over_time(self.intervals, groups, self.values, rare)
+        } else {
+            (ValueCounts::together(self.intervals, groups, rare), Vec::new())
         }
     }
 
@@ -253,8 +267,9 @@ impl Differences {
         left_out: &BTreeSet<Column>,
         hold: Hold<'_>,
     ) -> Result<Vec<Series>, QueryError> {
-        let (fields, too_many) = counts.into_fields();
         let name = |column: &Column| Arc::from(attribute_of(column).to_string());
+        let rare: Vec<Arc<str>> = counts.rare().iter().map(name).collect();
+        let (fields, too_many) = counts.into_fields();
         let mut too_many: BTreeSet<Arc<str>> = too_many.union(left_out).map(name).collect();
         let named = |((column, is_selected), values)| ((name(&column), is_selected), values);
         let mut fields: Fields<Arc<str>> = fields.into_iter().map(named).collect();
@@ -273,6 +288,10 @@ impl Differences {
         }
         for name in too_many {
             let labels = labels(ERROR, TOO_MANY, &name, LabelValue::nil());
+            series.push(Series::new(labels, Vec::new()));
+        }
+        for name in rare {
+            let labels = labels(ERROR, TOO_MANY_ATTRIBUTES, &name, LabelValue::nil());
             series.push(Series::new(labels, Vec::new()));
         }
         series.sort_by(|a, b| a.labels.cmp(&b.labels));

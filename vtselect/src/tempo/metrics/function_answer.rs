@@ -144,10 +144,11 @@ impl<'a> Questions<'a> {
         &self,
         of: &Arc<Differences>,
         values: Groups,
+        rare: BTreeSet<Column>,
     ) -> Result<(ValueCounts, Vec<FieldValues>), QueryError> {
         self.hold(&values)?;
         let of = of.clone();
-        self.asking.work(move || Ok(of.counts(&values))).await
+        self.asking.work(move || Ok(of.counts(&values, rare))).await
     }
 
     async fn with_courses(&self, mut counts: ValueCounts, courses: Groups) -> Result<ValueCounts, QueryError> {
@@ -178,7 +179,7 @@ impl<'a> Questions<'a> {
             },
             false => self.ask(of.plan(tenant)).await?,
         };
-        let (mut counts, missing) = self.counts(&of, values).await?;
+        let (mut counts, missing) = self.counts(&of, values, BTreeSet::new()).await?;
         if !missing.is_empty() {
             let courses = self.ask(of.plan_of_courses(tenant, missing)).await?;
             counts = self.with_courses(counts, courses).await?;
@@ -192,12 +193,15 @@ impl<'a> Questions<'a> {
         tenant: TenantId,
         of: Arc<Differences>,
     ) -> Result<(FunctionAnswer, ScanStats), ApiError> {
-        let (fields, left_out) = Differences::fields_of(&self.ask(of.plan_of_fields(tenant)).await?);
+        let all_fields = self.ask(of.plan_of_fields(tenant)).await?;
+        let rare = of.rare_attributes(&all_fields);
+        let (fields, left_out) = Differences::fields_of(&all_fields, &rare);
+        drop(all_fields);
         let values = match fields.is_empty() {
             true => Groups::default(),
             false => self.in_these_traces(&of, of.plan_of_traces(tenant, fields)).await?,
         };
-        let (mut counts, missing) = self.counts(&of, values).await?;
+        let (mut counts, missing) = self.counts(&of, values, rare).await?;
         if !missing.is_empty() {
             let plan = of.plan_of_traces_over_time(tenant, missing);
             let courses = self.in_these_traces(&of, plan).await?;
@@ -206,7 +210,7 @@ impl<'a> Questions<'a> {
         self.with_roots(tenant, of, counts, left_out).await
     }
 
-    /// Asks for the roots, too. That takes memory for each trace: where there is not enough, the other fields are given all the same.
+    /// Asks for the roots, too. If they have too many different names for the memory, the other fields are given all the same.
     async fn with_roots(
         mut self,
         tenant: TenantId,

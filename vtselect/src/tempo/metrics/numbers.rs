@@ -6,7 +6,7 @@ use super::super::session::TempoSession;
 use super::super::traceql::ast::{Body, Field, Query};
 use super::Intervals;
 use super::answer::{Answered, computed};
-use super::request::{Request, is_hinted};
+use super::request::{Request, attributes_by_hints, is_hinted};
 use super::series::{LabelValue, NAME, Series};
 use super::spans::Spans;
 use crate::query::{Failure, PlainText, QuerySession};
@@ -49,6 +49,7 @@ pub(crate) async fn numbers(
             intervals,
             max_series: most,
             max_exemplars: 0,
+            max_attributes: attributes_by_hints(&query.hints)?,
             extrapolates: is_hinted(&query.hints, "extrapolate")?,
         };
         let make = |answered: Answered| {

@@ -15,6 +15,9 @@ const MAX_EXEMPLARS: usize = 100;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 const DEFAULT_RANGE: u64 = 3_600 * NANOS_PER_SECOND;
 
+/// Each attribute of `compare()` has up to 22 series by default, so thousands of them would not fit into memory.
+const DEFAULT_ATTRIBUTES: usize = 512;
+
 /// Seconds since 1970 have no more digits, nanoseconds always have.
 const MAX_SECOND_DIGITS: usize = 10;
 
@@ -36,6 +39,8 @@ pub(super) struct Request {
     pub(super) max_series: usize,
     /// How many exemplars are given at most; 0 where none are wanted
     pub(super) max_exemplars: usize,
+    /// How many attributes `compare()` gives at most
+    pub(super) max_attributes: usize,
     /// Whether spans count for those, too, that sampling left out
     pub(super) extrapolates: bool,
 }
@@ -73,6 +78,7 @@ impl Request {
             intervals,
             max_series: wanted("maxSeries", DEFAULT_SERIES)?,
             max_exemplars,
+            max_attributes: attributes_by_hints(&query.hints)?,
             extrapolates: is_hinted(&query.hints, "extrapolate")?,
         })
     }
@@ -97,6 +103,21 @@ fn exemplars_by_hints(hints: &[Hint], exemplars: usize) -> Result<usize, ApiErro
         }
     }
     Ok(wanted.min(MAX_EXEMPLARS))
+}
+
+/// How many attributes `compare()` gives at most.
+pub(super) fn attributes_by_hints(hints: &[Hint]) -> Result<usize, ApiError> {
+    match hints
+        .iter()
+        .rfind(|hint| hint.name == "attributes")
+        .map(|hint| &hint.value)
+    {
+        None => Ok(DEFAULT_ATTRIBUTES),
+        Some(Constant::Int(number)) if *number > 0 => Ok(usize::try_from(*number).unwrap_or(usize::MAX)),
+        Some(other) => Err(ApiError::bad_request(format!(
+            "attributes: expected a number above 0, got {other}"
+        ))),
+    }
 }
 
 /// Whether a hint is switched on.

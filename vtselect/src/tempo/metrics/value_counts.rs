@@ -24,6 +24,8 @@ pub(super) struct ValueCounts {
     all: BTreeMap<(bool, usize), f64>,
     /// The fields of which not all values are here
     too_many: BTreeSet<Column>,
+    /// Attributes that are left out, because there are too many more frequent ones
+    rare: BTreeSet<Column>,
 }
 
 /// Groups that follow each other and have the same field and value, as most do.
@@ -54,18 +56,19 @@ impl Run<'_> {
 type Sums = BTreeMap<Column, BTreeMap<Option<Vec<u8>>, [u64; 2]>>;
 
 impl ValueCounts {
-    fn new(intervals: Intervals) -> Self {
+    fn new(intervals: Intervals, rare: BTreeSet<Column>) -> Self {
         Self {
             intervals,
             fields: Fields::new(),
             all: BTreeMap::new(),
             too_many: BTreeSet::new(),
+            rare,
         }
     }
 
-    /// Of all values, where there is one interval only.
-    pub(super) fn together(intervals: Intervals, groups: &Groups) -> Self {
-        let mut counts = Self::new(intervals);
+    /// Of all values, where there is one interval only. The `rare` attributes are left out.
+    pub(super) fn together(intervals: Intervals, groups: &Groups, rare: BTreeSet<Column>) -> Self {
+        let mut counts = Self::new(intervals, rare);
         let (runs, _) = counts.runs(groups);
         counts.too_many = uncounted(&runs);
         // Another node may have counted it.
@@ -76,11 +79,17 @@ impl ValueCounts {
 
     /// Of the `most` frequent values, where there are several intervals. The groups count all values whenever their spans start, and may
     /// have courses. Gives the values whose courses are not whole and have to be [added](Self::add_courses): each store knows only which
-    /// values are frequent in it.
-    pub(super) fn over_time(intervals: Intervals, groups: &Groups, most: usize) -> (Self, Vec<FieldValues>) {
-        let mut counts = Self::new(intervals);
+    /// values are frequent in it. The `rare` attributes are left out.
+    pub(super) fn over_time(
+        intervals: Intervals,
+        groups: &Groups,
+        most: usize,
+        rare: BTreeSet<Column>,
+    ) -> (Self, Vec<FieldValues>) {
+        let mut counts = Self::new(intervals, rare);
         let (totals, mut courses) = counts.runs(groups);
         let mut missing = DifferencesQuery::most_frequent(groups, most);
+        missing.retain(|field| !counts.rare.contains(&field.column));
         courses.iter_mut().for_each(|run| run.tell_apart_only(&missing));
         let (uncounted, in_all, by_time) = (uncounted(&totals), sums(&totals), sums(&courses));
         let has_more = |values: &BTreeMap<Option<Vec<u8>>, [u64; 2]>| {
@@ -108,6 +117,11 @@ impl ValueCounts {
         self.add(courses, &BTreeSet::new());
     }
 
+    /// The attributes that were left out as too rare.
+    pub(super) fn rare(&self) -> &BTreeSet<Column> {
+        &self.rare
+    }
+
     /// The values of each field, and the fields that are known to have more.
     pub(super) fn into_fields(mut self) -> (Fields, BTreeSet<Column>) {
         for column in ALWAYS_THERE {
@@ -128,6 +142,11 @@ impl ValueCounts {
             spans,
         } in DifferencesQuery::counted(groups)
         {
+            if let CountedOf::Value(column, _) | CountedOf::Other(column) = &of
+                && self.rare.contains(column)
+            {
+                continue;
+            }
             let (runs, interval) = match time {
                 None => (&mut timeless, Some(0)),
                 Some(time) => (&mut timed, self.intervals.place(time.cast_unsigned())),
@@ -273,7 +292,7 @@ mod tests {
     /// The spans of each user that is told apart, and which fields had to be asked for again.
     fn most_frequent_user(stores: &[&str]) -> (Vec<(Option<LabelValue>, f64)>, Vec<Column>) {
         let groups = ask(stores, Shape::DifferencesOverTime(query(), 1));
-        let (mut counts, missing) = ValueCounts::over_time(intervals(), &groups, 1);
+        let (mut counts, missing) = ValueCounts::over_time(intervals(), &groups, 1, BTreeSet::new());
         let again = missing.iter().map(|field| field.column.clone()).collect();
         if !missing.is_empty() {
             counts.add_courses(&ask(stores, Shape::DifferencesOf(query(), missing)));

@@ -1,6 +1,6 @@
 //! `compare()`: what it looks at, also where whole traces tell which spans are compared.
 
-use super::{SECOND, START, answer, bytes, router, series, shop, span};
+use super::{SECOND, START, answer, bytes, range, router, series, shop, span};
 use common::ids::{SpanId, TraceId};
 use common::span::{Event, Link, Resource, Span, StatusCode};
 use common::value::Attribute;
@@ -119,4 +119,44 @@ async fn events_links_and_roots_are_compared() {
             assert_eq!(numbers, expected, "{spans}: {labels}");
         }
     }
+}
+
+#[tokio::test]
+async fn only_the_most_frequent_attributes_are_compared() {
+    let with = |number: u8, keys: &[&str]| Span {
+        attributes: keys.iter().map(|key| Attribute::new(*key, "yes")).collect(),
+        ..span(number, 5, 1)
+    };
+    let failed = Span {
+        status_code: StatusCode::ERROR,
+        ..with(1, &["retried"])
+    };
+    let spans = [
+        failed,
+        with(2, &["common", "rare"]),
+        with(3, &["common", "usual"]),
+        with(4, &["common", "usual"]),
+    ];
+    let router = router(&spans).await;
+    // By columns, and by whole traces.
+    for spans in ["{ }", "{ } | count() > 0"] {
+        let query = format!("{spans} | compare({{ status = error }}) with(attributes=2)");
+        let found = series(&answer(&router, &query, &[]).await);
+        let count = |labels: &str| found.get(labels).map(|series| series.values().sum::<f64>());
+        assert_eq!(count("__meta_type=baseline,span.common=yes"), Some(3.0), "{found:?}");
+        // One span has it, but that is all of the selection.
+        assert_eq!(count("__meta_type=selection,span.retried=yes"), Some(1.0), "{found:?}");
+        assert_eq!(count("__meta_type=selection,status=error"), Some(1.0), "{found:?}");
+        for key in ["rare", "usual"] {
+            assert_eq!(
+                count(&format!("__meta_type=baseline,span.{key}=yes")),
+                None,
+                "{found:?}"
+            );
+            let marker = format!("__meta_error=__too_many_attributes__,span.{key}=nil");
+            assert!(found.contains_key(&marker), "{found:?}");
+        }
+    }
+    let (status, body) = range(&router, "{ } | compare({ status = error }) with(attributes=0)", &[]).await;
+    assert_eq!(status, 400, "{body}");
 }
