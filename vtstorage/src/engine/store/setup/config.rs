@@ -146,6 +146,13 @@ pub struct StorageConfig {
     #[arg(long = "storage.queryThreads", default_value_t = 0)]
     pub storage_query_threads: usize,
 
+    /// How far before and after a matching span a query looks for the other spans of its trace, to evaluate conditions on
+    /// whole traces and to summarize the traces that it finds. Results are exact for traces whose spans all start within
+    /// this time. Reading a trace by id, retention rules and erasures always see all of its spans. 0: look on all stored
+    /// days, so that the cost of these queries grows with the retention
+    #[arg(long = "storage.maxTraceDuration", default_value = "1d")]
+    pub storage_max_trace_duration: Period,
+
     /// Stops the process at a named step of writing, for tests of recovery: name, or name:hits.
     #[arg(long = "debug.failpoint", hide = true)]
     pub debug_failpoint: Option<String>,
