@@ -19,6 +19,7 @@ mod graph;
 mod grouping;
 mod headers;
 mod members;
+pub(super) mod merged;
 mod numbers;
 mod picked;
 mod prepared;

@@ -7,6 +7,7 @@ use crate::engine::store::View;
 use common::ids::TenantId;
 use common::otlp::SharedResources;
 use common::schedule::WorkPool;
+use common::time::TimeRange;
 use std::sync::Arc;
 
 /// The days before those that a store is read for.
@@ -52,6 +53,25 @@ impl TraceIndex for BothIndexes {
         let mut found = self.local.blocks_of_traces(&self.local_view, tenant, hashes)?;
         for (blocks, older) in found.iter_mut().zip(self.older.blocks_of_traces(view, tenant, hashes)?) {
             blocks.extend(older);
+        }
+        Ok(found)
+    }
+
+    fn blocks_of_traces_within(
+        &self,
+        view: &View,
+        tenant: TenantId,
+        hashes: &[u64],
+        window: TimeRange,
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        let mut found = self
+            .local
+            .blocks_of_traces_within(&self.local_view, tenant, hashes, window)?;
+        if window.start.day() < self.first_local_day {
+            let older = self.older.blocks_of_traces_within(view, tenant, hashes, window)?;
+            for (blocks, older) in found.iter_mut().zip(older) {
+                blocks.extend(older);
+            }
         }
         Ok(found)
     }

@@ -30,6 +30,17 @@ pub trait TraceIndex: Send + Sync + 'static {
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError>;
 
+    /// As [`Self::blocks_of_traces`], but it may skip the days that `window` does not touch.
+    fn blocks_of_traces_within(
+        &self,
+        view: &View,
+        tenant: TenantId,
+        hashes: &[u64],
+        window: TimeRange,
+    ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
+        self.blocks_of_traces(&view.of_days(window), tenant, hashes)
+    }
+
     /// How many traces can be looked up in the index while one block is asked for all of its traces.
     fn traces_per_block(&self) -> usize {
         64
@@ -55,6 +66,8 @@ pub(super) struct Query {
     pub(super) pool: Arc<WorkPool>,
     /// `None` where the view is of no store
     pub(super) meter: Option<Meter>,
+    /// How far before and after a matching span the other spans of its trace are looked for; `None`: on all stored days
+    pub(super) max_trace_duration: Option<Duration>,
     /// The slots and epochs that this node answers for; `None` on a single node, which answers for all
     extent: Option<RowExtent>,
     on_damage: OnDamage,
@@ -124,6 +137,7 @@ impl Query {
             index,
             pool,
             meter: None,
+            max_trace_duration: None,
             extent: None,
             on_damage: OnDamage::Fail,
             counters: Counters::default(),
@@ -222,12 +236,6 @@ impl Query {
                 && self.has_epoch(block.epoch)
         });
         Ok(blocks)
-    }
-
-    /// The blocks with spans of the plan's tenant, whenever these start.
-    pub(super) fn all_blocks(&self) -> Vec<Arc<StoredBlock>> {
-        let has_tenant = |block: &&Arc<StoredBlock>| block.summary.tenants.binary_search(&self.plan.tenant).is_ok();
-        self.view.blocks().filter(has_tenant).cloned().collect()
     }
 
     /// The blocks with spans of the plan's tenant in the extent that start in its time range, or up to `distance` before

@@ -4,7 +4,6 @@
 use super::fanout;
 use super::filter::Bound;
 use super::query::Query;
-use super::sources;
 use super::top::Top;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
@@ -88,33 +87,6 @@ pub(super) fn search_for(query: &Arc<Query>, wanted: &WantedTraces) -> Result<Ve
     Ok(top.into_best())
 }
 
-/// All traces with a matching span, some of them more than once, and how much memory is reserved for them.
-pub(super) fn all_traces(query: &Arc<Query>, among: Option<Among>) -> Result<(Vec<TraceId>, usize), StorageError> {
-    if among.as_ref().is_some_and(|among| among.is_empty()) {
-        return Ok((Vec::new(), 0));
-    }
-    let all: Arc<Mutex<Vec<TraceId>>> = Arc::default();
-    let known = all.clone();
-    sources::for_each(query, sources::within(query)?, move |query, reader| {
-        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
-            return Ok(ControlFlow::Continue(()));
-        };
-        reader.count(query);
-        let traces = reader.source().traces_of(query.tenant(), &matching)?.into_iter();
-        let mut found: Vec<TraceId> = traces.map(|(trace, _)| trace).collect();
-        found.dedup();
-        found.retain(|trace| among.as_ref().is_none_or(|among| among.contains(trace)));
-        query
-            .context
-            .reserve(found.len() * BYTES_PER_ID, "looking for traces")?;
-        known.lock().extend(found);
-        Ok(ControlFlow::Continue(()))
-    })?;
-    let all = std::mem::take(&mut *all.lock());
-    let reserved = all.len() * BYTES_PER_ID;
-    Ok((all, reserved))
-}
-
 fn of_blocks(
     query: &Arc<Query>,
     blocks: Vec<Arc<StoredBlock>>,
@@ -185,23 +157,9 @@ fn of_source(
     threshold: Option<u64>,
 ) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
     let WantedTraces { limit, order, .. } = *wanted;
-    let mut range = query.range();
-    let least = threshold.unwrap_or_default();
-    let found = match order {
-        Order::Newest => {
-            range.min = range.min.max(least);
-            query.filter.select(rows, query.tenant(), &[range])?
-        }
-        Order::Slowest => {
-            let duration = Bound {
-                field: SpanField::Duration,
-                min: least,
-                max: u64::MAX,
-            };
-            query.filter.select(rows, query.tenant(), &[duration, range])?
-        }
+    let Some(mut matching) = ranking_rows(query, rows, order, threshold)? else {
+        return Ok(None);
     };
-    let Some(mut matching) = found else { return Ok(None) };
     query.count_rows(rows);
     if let Some(among) = &wanted.among {
         let mut kept = RowSet::empty(matching.rows());
@@ -219,6 +177,31 @@ fn of_source(
     };
     let ranked = numbers(rows, field, &matching)?;
     best_traces(rows, ranked, limit).map(Some)
+}
+
+/// The matching rows of a block or head batch whose rank is at least `threshold`; `None` where its statistics rule it out.
+pub(super) fn ranking_rows(
+    query: &Query,
+    rows: &mut dyn RowSource,
+    order: Order,
+    threshold: Option<u64>,
+) -> Result<Option<RowSet>, StorageError> {
+    let mut range = query.range();
+    let least = threshold.unwrap_or_default();
+    match order {
+        Order::Newest => {
+            range.min = range.min.max(least);
+            query.filter.select(rows, query.tenant(), &[range])
+        }
+        Order::Slowest => {
+            let duration = Bound {
+                field: SpanField::Duration,
+                min: least,
+                max: u64::MAX,
+            };
+            query.filter.select(rows, query.tenant(), &[duration, range])
+        }
+    }
 }
 
 /// The number that `field` is in each row of `want`.

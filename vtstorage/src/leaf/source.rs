@@ -61,7 +61,10 @@ fn seen_by(engine: &Engine, plan: &Plan, context: &QueryContext, extent: Option<
 
 fn query_of(engine: &Engine, plan: Plan, context: QueryContext, view: View) -> Result<Query, QueryError> {
     let index = Arc::new(engine.block_finder());
+    // An erasure must not miss spans to save time.
+    let max_trace_duration = index.max_trace_duration().filter(|_| !context.is_for_erasure());
     let mut query = Query::new(plan, context, view, index, engine.query_pool().clone())?;
+    query.max_trace_duration = max_trace_duration;
     query.meter = Some(engine.meter());
     Ok(query)
 }
@@ -206,6 +209,17 @@ mod tests {
             other => panic!("{other:?}"),
         });
         (found.sum(), *in_sync)
+    }
+
+    #[tokio::test]
+    async fn the_flag_limits_how_far_queries_look_for_the_spans_of_a_trace() {
+        for (flag, hours) in [("6h", Some(6)), ("0", None)] {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = open(dir.path(), &[&format!("--storage.maxTraceDuration={flag}")]);
+            let prepared = Leaf(&engine).prepare(all_spans(), QueryContext::unlimited()).unwrap();
+            let limit = prepared.query.max_trace_duration;
+            assert_eq!(limit.map(|limit| limit.as_secs() / 3_600), hours);
+        }
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ use common::ids::TenantId;
 use common::otlp::SharedResources;
 use rocksdb::ReadOptions;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Finds the blocks of traces for as long as it is held, also when the engine itself is gone.
 #[derive(Clone, Debug)]
@@ -27,6 +28,12 @@ impl BlockFinder {
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
         self.0.blocks_of_traces(view, tenant, hashes)
+    }
+
+    /// How far from a matching span queries look for the other spans of its trace; `None` if there is no limit.
+    pub fn max_trace_duration(&self) -> Option<Duration> {
+        let limit = self.0.config.storage_max_trace_duration;
+        (!limit.is_zero()).then(|| limit.as_duration())
     }
 
     /// Resources that were decoded lately.

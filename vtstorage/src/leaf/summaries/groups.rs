@@ -1,23 +1,22 @@
-//! Groups of the spans that conditions on whole traces leave over. All traces that come into question are judged, unless
-//! only their roots are asked for: that is done column by column.
+//! Groups of the spans that conditions on whole traces leave over, slice by slice. All traces that come into question are judged,
+//! unless only their roots are asked for: that is done column by column.
 
-use super::kinship::Kinship;
-use super::required::{RequiredSpan, traces_within};
-use super::{PreparedProgram, pieces};
+use super::PreparedProgram;
+use super::pieces::{self, SpanScope};
+use super::prefilter::Prefilter;
+use super::required::RequiredSpan;
+use super::reservation::Reservation;
+use super::slices::{Slice, SliceCandidates};
 use crate::engine::error::StorageError;
+use crate::leaf::aggregate::merged::MergedGroups;
 use crate::leaf::aggregate::rooted::{self, Rooted};
 use crate::leaf::query::Query;
-use crate::leaf::search;
 use common::contract::QueryError;
 use common::ids::TraceId;
 use common::query::traces::{SpanGrouping, SpanGroupsQuery};
-use common::query::{Groups, Plan};
-use common::schedule::give_way;
+use common::query::{Groups, Order, Plan};
 use parking_lot::Mutex;
 use std::sync::Arc;
-
-/// Traces that are judged before what threads have found is merged.
-const TRACES_PER_TURN: usize = 1 << 16;
 
 /// What memory is reserved for.
 const GROUPING: &str = "grouping spans of whole traces";
@@ -36,7 +35,7 @@ impl SpanGroups {
     pub(in crate::leaf) fn new(plan: &Plan, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
         let grouping = SpanGrouping::new(&plan.filter, query)?;
         Ok(Self {
-            prepared: PreparedProgram::new(grouping.program().clone(), Kinship::new(&plan.filter, &query.stages)?)?,
+            prepared: PreparedProgram::new(grouping.program().clone(), Prefilter::new(&plan.filter, &query.stages)?)?,
             grouping: grouping.into(),
             required: RequiredSpan::new(&plan.filter, &query.stages)?,
             rooted: Rooted::new(&plan.filter, query)?.map(Arc::new),
@@ -46,60 +45,79 @@ impl SpanGroups {
 
     /// The groups, and how much memory is reserved for them.
     pub(in crate::leaf) fn group(&self, query: &Arc<Query>) -> Result<(Groups, usize), StorageError> {
-        let context = &query.context;
-        let (traces, candidates) = self.candidates(query)?;
-        let (mut traces, (mut all, mut reserved)) = match &self.rooted {
-            Some(rooted) => rooted::group(query, rooted, &traces)?,
-            None => (traces, (self.query.empty_groups(), 0)),
-        };
-        // Those that lie together are read together.
-        traces.sort_by_cached_key(|trace| (trace.hash(), *trace));
-        traces.dedup();
-        for traces in traces.chunks(TRACES_PER_TURN) {
-            let found = self.judge(query, traces)?;
-            let held: usize = found.iter().map(|(_, bytes)| *bytes).sum();
-            for (groups, _) in found {
-                all.merge_by_turns::<QueryError>(groups, &mut give_way)?;
-            }
-            context.release(held);
-            let bytes = all.memory_bytes();
-            if let Some(more) = bytes.checked_sub(reserved) {
-                reserved = bytes;
-                context.reserve(more, GROUPING)?;
-            }
-        }
-        context.release(candidates);
-        Ok((all, reserved))
+        self.group_slices(query, &Slice::cut(query, usize::MAX)?)
     }
 
-    /// The traces that come into question, some more than once, and how much memory is reserved for them.
-    fn candidates(&self, query: &Arc<Query>) -> Result<(Vec<TraceId>, usize), StorageError> {
+    pub(super) fn group_slices(
+        &self,
+        query: &Arc<Query>,
+        slices: &[Arc<Slice>],
+    ) -> Result<(Groups, usize), StorageError> {
+        let mut all = MergedGroups::new(self.query.empty_groups());
+        for slice in slices {
+            self.add_slice(query, slice, &mut all)?;
+        }
+        Ok(all.into_groups())
+    }
+
+    /// Adds the spans that lie in a slice.
+    fn add_slice(&self, query: &Arc<Query>, slice: &Arc<Slice>, all: &mut MergedGroups) -> Result<(), StorageError> {
+        let candidates = self.candidates(query, slice)?;
+        let traces = &candidates.traces;
+        if traces.is_empty() {
+            return Ok(());
+        }
+        let Some(rooted) = &self.rooted else {
+            return self.judge(query, slice, traces, all);
+        };
+        let holders = slice.window(query).blocks_with(query, traces)?;
+        let root_blocks = holders.into_iter().map(|holder| holder.block).collect();
+        let (uncertain, (groups, reserved)) = rooted::group(query, rooted, traces, slice.sources(query), root_blocks)?;
+        query.context.release(reserved);
+        all.add(groups, &query.context)?;
+        self.judge(query, slice, &uncertain, all)
+    }
+
+    /// The traces of a slice that come into question.
+    fn candidates(&self, query: &Arc<Query>, slice: &Slice) -> Result<SliceCandidates, StorageError> {
         let required = match &self.required {
-            Some(span) => span.traces(query, traces_within(query) / 2)?,
+            Some(span) => span.traces(query, slice.window(query), slice.traces, slice.traces / 2)?,
             None => None,
         };
-        search::all_traces(query, required.as_ref().map(|required| required.traces.clone()))
+        let among = required.as_ref().map(|required| required.traces.clone());
+        slice.candidates(query, among, Order::Newest, None)
     }
 
-    /// What each thread has found, and how much memory is reserved for it.
-    fn judge(&self, query: &Arc<Query>, traces: &[TraceId]) -> Result<Vec<(Groups, usize)>, StorageError> {
-        let idle: Arc<Mutex<Vec<(Groups, usize)>>> = Arc::default();
-        let (grouping, range, done) = (self.grouping.clone(), query.plan.range, idle.clone());
-        let (empty, context) = (self.query.empty_groups(), query.context.clone());
-        pieces::each_trace(query, &self.prepared, traces, move |_, _, spans| {
+    /// Judges traces, and adds those of their remaining spans that lie in the slice.
+    fn judge(
+        &self,
+        query: &Arc<Query>,
+        slice: &Arc<Slice>,
+        traces: &[TraceId],
+        all: &mut MergedGroups,
+    ) -> Result<(), StorageError> {
+        let idle: Arc<Mutex<Vec<(Groups, Reservation)>>> = Arc::default();
+        let done = idle.clone();
+        let grouping = self.grouping.clone();
+        let range = query.plan.range;
+        let empty = self.query.empty_groups();
+        let context = query.context.clone();
+        let scope = SpanScope::Slice(slice.clone());
+        pieces::each_trace(query, &self.prepared, traces, scope, move |_, _, spans| {
             let known = idle.lock().pop();
-            let (mut groups, mut reserved) = known.unwrap_or_else(|| (empty.clone(), 0));
+            let (mut groups, mut memory) =
+                known.unwrap_or_else(|| (empty.clone(), Reservation::new(&context, GROUPING)));
             grouping.add(spans, range, &mut groups, context.thinned());
             // What states hold beyond their own size is counted when the groups are merged: to look at each takes long.
-            let bytes = groups.own_bytes();
-            if let Some(more) = bytes.checked_sub(reserved) {
-                reserved = bytes;
-                context.reserve(more, GROUPING)?;
-            }
-            idle.lock().push((groups, reserved));
+            memory.grow_to(groups.own_bytes())?;
+            idle.lock().push((groups, memory));
             Ok(None::<()>)
         })?;
         let done = std::mem::take(&mut *done.lock());
-        Ok(done)
+        for (groups, memory) in done {
+            drop(memory);
+            all.add(groups, &query.context)?;
+        }
+        Ok(())
     }
 }

@@ -11,7 +11,7 @@ use common::schedule::give_way;
 use common::value::AttrValue;
 use std::ops::Range;
 
-/// Rows of a source that follow each other, and the number of their trace in the piece; in the order of rows.
+/// Rows of a source that follow each other, and the number of their trace; in the order of rows.
 pub(super) type Runs = Vec<(Range<u32>, u32)>;
 
 /// Adds the rows of `runs` to `table`, unless they are superseded.
@@ -22,19 +22,7 @@ pub(super) fn load(
     runs: &Runs,
     table: &mut SpanTable,
 ) -> Result<(), StorageError> {
-    let mut want = RowSet::empty(source.rows());
-    runs.iter().for_each(|(rows, _)| want.insert_range(rows.clone()));
-    source.keep_within(&mut want);
-    let all = runs
-        .iter()
-        .flat_map(|(rows, trace)| rows.clone().map(move |row| (row, of_trace(*trace))));
-    let (rows, nodes) = all.filter(|(row, _)| want.contains(*row)).unzip();
-    let mut wanted = Wanted { rows, nodes };
-    for field in FIELDS {
-        if let Some(loaded) = source.load(&Column::Field(field), &want)? {
-            wanted.set(field, &loaded);
-        }
-    }
+    let (want, wanted) = load_fields(source, runs, &FIELDS)?;
     let first = table.len();
     wanted.nodes.into_iter().for_each(|node| table.push(node));
     let spans = || (first..).zip(wanted.rows.iter().copied());
@@ -55,6 +43,34 @@ pub(super) fn load(
         }
     }
     Ok(())
+}
+
+/// The rows of `runs` that are not superseded, with only their trace, start and duration.
+pub(super) fn times(source: &mut dyn RowSource, runs: &Runs) -> Result<Vec<SpanNode>, StorageError> {
+    let (_, wanted) = load_fields(source, runs, &[SpanField::Start, SpanField::Duration])?;
+    Ok(wanted.nodes)
+}
+
+/// The rows of `runs` that are not superseded, and nodes for them in which `fields` are set.
+fn load_fields(
+    source: &mut dyn RowSource,
+    runs: &Runs,
+    fields: &[SpanField],
+) -> Result<(RowSet, Wanted), StorageError> {
+    let mut want = RowSet::empty(source.rows());
+    runs.iter().for_each(|(rows, _)| want.insert_range(rows.clone()));
+    source.keep_within(&mut want);
+    let all = runs
+        .iter()
+        .flat_map(|(rows, trace)| rows.clone().map(move |row| (row, of_trace(*trace))));
+    let (rows, nodes) = all.filter(|(row, _)| want.contains(*row)).unzip();
+    let mut wanted = Wanted { rows, nodes };
+    for field in fields {
+        if let Some(loaded) = source.load(&Column::Field(*field), &want)? {
+            wanted.set(*field, &loaded);
+        }
+    }
+    Ok((want, wanted))
 }
 
 /// What a [`SpanNode`] is made of.

@@ -2,75 +2,136 @@
 
 use super::PreparedProgram;
 use super::load::{Runs, load};
-use super::places::{Hashed, Places};
-use crate::engine::block::{BlockId, StoredBlock};
+use super::places::{BlockParts, TraceList};
+use super::reservation::Reservation;
+use super::slices::Slice;
+use super::window::TraceWindow;
+use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::rows::RowSource as _;
 use crate::engine::store::HeadBatch;
 use crate::leaf::fanout;
 use crate::leaf::query::Query;
+use crate::leaf::search::BYTES_PER_TRACE;
 use common::ids::TraceId;
 use common::query::traces::{SpanTable, TraceProgram, TraceSpans};
 use common::schedule::give_way;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Traces that are looked up together.
-const TRACES_PER_PIECE: usize = 1_024;
+/// Bounds on the traces that are loaded together. A piece opens each block that has a part of them, so small pieces are dear.
+const MIN_TRACES_PER_PIECE: usize = 1 << 10;
+const MAX_TRACES_PER_PIECE: usize = 1 << 13;
+
+/// Within these bounds each thread gets this many pieces, so that only a fraction of all spans is in memory at a time.
+const PIECES_PER_THREAD: usize = 4;
 
 /// Pieces with more spans are cut, down to single traces.
 const SPANS_PER_PIECE: usize = 1 << 18;
 
-/// What `look` makes of each of the traces, which do not repeat, in any order.
+/// What memory is reserved for.
+const JUDGING: &str = "judging whole traces";
+
+/// Which spans of the traces are loaded.
+#[derive(Clone)]
+pub(super) enum SpanScope {
+    Window(TraceWindow),
+    /// Those in the window of a slice. Groups count only the spans of the slice itself
+    Slice(Arc<Slice>),
+}
+
+impl SpanScope {
+    fn window(&self, query: &Query) -> TraceWindow {
+        match self {
+            Self::Window(window) => *window,
+            Self::Slice(slice) => slice.window(query),
+        }
+    }
+
+    fn counts_heads(&self) -> bool {
+        match self {
+            Self::Window(_) => true,
+            Self::Slice(slice) => slice.has_heads,
+        }
+    }
+
+    fn counts_block(&self, block: &StoredBlock) -> bool {
+        match self {
+            Self::Window(_) => true,
+            Self::Slice(slice) => slice.contains(block),
+        }
+    }
+}
+
+/// What `look` makes of each of the traces, in any order. A trace that repeats is looked at once.
 pub(super) fn each_trace<T: Send + 'static>(
     query: &Arc<Query>,
     prepared: &Arc<PreparedProgram>,
     traces: &[TraceId],
+    scope: SpanScope,
     look: impl Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, StorageError> + Send + Sync + 'static,
 ) -> Result<Vec<T>, StorageError> {
-    // Rows of blocks are in this order, too.
-    let mut traces: Vec<(u64, TraceId)> = traces.iter().map(|id| (id.hash(), *id)).collect();
-    traces.sort_unstable();
-    let heads = query.heads().cloned().collect();
+    if traces.is_empty() {
+        return Ok(Vec::new());
+    }
+    let memory = Reservation::new(&query.context, JUDGING);
+    memory.add(traces.len() * BYTES_PER_TRACE)?;
+    let traces = Arc::new(TraceList::new(traces));
     let in_heads = in_heads(query, &traces)?;
-    let is_in_heads = |trace| in_heads.contains_key(&trace);
-    let places = Places::find(query, &mut traces, prepared.kinship.as_ref(), is_in_heads)?;
-    let pieces = Pieces {
+    let blocks = Arc::new(BlockParts::find(query, scope.window(query), &traces)?);
+
+    let numbers = 0..traces.ids.len() as u32;
+    let mut is_wanted = vec![true; traces.ids.len()];
+    if let Some(prefilter) = &prepared.prefilter {
+        let is_in_heads: Vec<bool> = numbers.clone().map(|trace| in_heads.contains_key(&trace)).collect();
+        is_wanted = prefilter.survivors(query, &blocks, &is_in_heads)?;
+    }
+    let wanted: Vec<u32> = numbers
+        .zip(&is_wanted)
+        .filter_map(|(trace, is_wanted)| is_wanted.then_some(trace))
+        .collect();
+
+    // The more columns are loaded, the more memory a span takes.
+    let shares = PIECES_PER_THREAD * query.pool.threads().max(1) * (1 + prepared.program.columns().len());
+    let piece_size = (wanted.len() / shares).clamp(MIN_TRACES_PER_PIECE, MAX_TRACES_PER_PIECE);
+    let piece_count = wanted.len().div_ceil(piece_size);
+    let pieces = Arc::new(Pieces {
         query: query.clone(),
         prepared: prepared.clone(),
+        scope,
+        heads: query.heads().cloned().collect(),
         in_heads,
-        heads,
         traces,
-        places,
+        is_wanted,
+        blocks,
         look,
         found: Mutex::default(),
-    };
-    let pieces = Arc::new(pieces);
-    let (shared, count) = (pieces.clone(), pieces.traces.len().div_ceil(TRACES_PER_PIECE));
-    fanout::for_each(&query.pool, query.pool.threads(), count, move |piece| {
-        let first = piece * TRACES_PER_PIECE;
-        shared.piece(first..shared.traces.len().min(first + TRACES_PER_PIECE))?;
+    });
+    let shared = pieces.clone();
+    fanout::for_each(&query.pool, query.pool.threads(), piece_count, move |piece| {
+        shared.piece(wanted.chunks(piece_size).nth(piece).unwrap_or_default())?;
         Ok(ControlFlow::Continue(()))
     })?;
     let found = std::mem::take(&mut *pieces.found.lock());
     Ok(found)
 }
 
-/// Which rows of which head a trace has.
-type InHeads = HashMap<TraceId, Vec<(usize, u32)>>;
+/// For the number of a trace, its rows in heads: the index of the head, and the row.
+type InHeads = HashMap<u32, Vec<(usize, u32)>>;
 
 /// Traces under way.
 struct Pieces<T, L> {
     query: Arc<Query>,
     prepared: Arc<PreparedProgram>,
+    scope: SpanScope,
     heads: Vec<HeadBatch>,
     in_heads: InHeads,
-    traces: Hashed,
-    /// Where they lie, if that is known of all
-    places: Option<Places>,
+    traces: Arc<TraceList>,
+    /// For each trace whether the prefilter has kept it
+    is_wanted: Vec<bool>,
+    blocks: Arc<Vec<BlockParts>>,
     look: L,
     found: Mutex<Vec<T>>,
 }
@@ -91,36 +152,29 @@ impl Located {
 }
 
 impl<T, L: Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, StorageError>> Pieces<T, L> {
-    fn piece(&self, traces: Range<usize>) -> Result<(), StorageError> {
-        let (first, count) = (traces.start, traces.len());
-        let located = self.locate(traces.clone())?;
+    /// `traces` are the numbers of consecutive wanted traces.
+    fn piece(&self, traces: &[u32]) -> Result<(), StorageError> {
+        let located = self.locate(traces);
         let spans = located.spans();
-        if spans > SPANS_PER_PIECE && count > 1 {
-            let middle = first + count / 2;
-            self.piece(first..middle)?;
-            return self.piece(middle..traces.end);
+        if spans > SPANS_PER_PIECE && traces.len() > 1 {
+            let (first, second) = traces.split_at(traces.len() / 2);
+            self.piece(first)?;
+            return self.piece(second);
         }
-        let context = &self.query.context;
+        let memory = Reservation::new(&self.query.context, JUDGING);
         // Of each span, its place in the order as well.
-        let mut reserved = spans * (SpanTable::SPAN_BYTES + size_of::<u32>());
-        context.reserve(reserved, "judging whole traces")?;
+        memory.add(spans * (SpanTable::SPAN_BYTES + size_of::<u32>()))?;
         let mut table = SpanTable::new(self.prepared.program.columns().len());
-        let read = self.read(located, &mut table);
-        let cells = table.cell_bytes();
-        reserved += cells;
-        let looked = read.and_then(|()| {
-            context.reserve(cells, "judging whole traces")?;
-            self.look(first, &table)
-        });
-        context.release(reserved);
-        looked
+        self.read(located, &mut table)?;
+        memory.add(table.cell_bytes())?;
+        self.look(&table)
     }
 
-    fn look(&self, first: usize, table: &SpanTable) -> Result<(), StorageError> {
+    fn look(&self, table: &SpanTable) -> Result<(), StorageError> {
         let mut found = Vec::new();
         table.each_trace(|trace, spans| {
             give_way()?;
-            if let Some((_, id)) = self.traces.get(first + trace as usize) {
+            if let Some(id) = self.traces.ids.get(trace as usize) {
                 found.extend((self.look)(&self.prepared.program, *id, &spans)?);
             }
             Ok::<_, StorageError>(())
@@ -129,58 +183,29 @@ impl<T, L: Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, Stor
         Ok(())
     }
 
-    /// Finds the rows of some traces, which are numbered from 0.
-    fn locate(&self, numbers: Range<usize>) -> Result<Located, StorageError> {
-        let traces = self.traces.get(numbers.clone()).unwrap_or_default();
-        let mut located = Located {
-            blocks: match &self.places {
-                Some(places) => known(places, numbers),
-                None => self.look_up(traces)?,
-            },
-            heads: BTreeMap::new(),
+    /// Finds the rows of consecutive wanted traces.
+    fn locate(&self, traces: &[u32]) -> Located {
+        let mut located = Located::default();
+        let (Some(first), Some(last)) = (traces.first(), traces.last()) else {
+            return located;
         };
-        for (number, (_, id)) in (0..).zip(traces) {
-            for (head, row) in self.in_heads.get(id).into_iter().flatten() {
-                located.heads.entry(*head).or_default().push((*row..row + 1, number));
-            }
-        }
-        let runs = located.blocks.iter_mut().map(|(_, runs)| runs);
-        runs.chain(located.heads.values_mut())
-            .for_each(|runs| runs.sort_unstable_by_key(|(rows, _)| rows.start));
-        Ok(located)
-    }
-
-    /// The rows in blocks of traces whose places are not known.
-    fn look_up(&self, traces: &[(u64, TraceId)]) -> Result<Vec<(Arc<StoredBlock>, Runs)>, StorageError> {
-        let query = &self.query;
-        let hashes: Vec<u64> = traces.iter().map(|(hash, _)| *hash).collect();
-        let found = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
-        let mut blocks: BTreeMap<(u32, BlockId), (Arc<StoredBlock>, Vec<_>)> = BTreeMap::new();
-        for ((number, (hash, id)), found) in (0..).zip(traces).zip(found) {
-            let in_extent = |block: &Arc<StoredBlock>| query.is_in_extent(block.epoch(), *hash);
-            for block in found.into_iter().filter(in_extent) {
-                let place = (block.day, block.id);
-                let (_, traces) = blocks.entry(place).or_insert_with(|| (block, Vec::new()));
-                traces.push((number, *id));
-            }
-        }
-        let mut located = Vec::with_capacity(blocks.len());
-        for (block, traces) in blocks.into_values() {
-            let runs = query.read_whole_block(&block, |rows| {
-                let mut runs = Runs::with_capacity(traces.len());
-                for (number, id) in &traces {
-                    let of_trace = rows.trace_rows(query.tenant(), *id)?;
-                    if let (Some(first), Some(last)) = (of_trace.first(), of_trace.last()) {
-                        runs.push((*first..last + 1, *number));
-                    }
-                }
-                Ok(runs)
-            })?;
+        for block in self.blocks.iter() {
+            let parts = block.of_traces(*first..last + 1).iter();
+            let wanted = parts.filter(|part| self.is_wanted.get(part.trace as usize) == Some(&true));
+            let runs: Runs = wanted.map(|part| (part.rows.clone(), part.trace)).collect();
             if !runs.is_empty() {
-                located.push((block, runs));
+                located.blocks.push((block.block.clone(), runs));
             }
         }
-        Ok(located)
+        for trace in traces {
+            for (head, row) in self.in_heads.get(trace).into_iter().flatten() {
+                located.heads.entry(*head).or_default().push((*row..row + 1, *trace));
+            }
+        }
+        for runs in located.heads.values_mut() {
+            runs.sort_unstable_by_key(|(rows, _)| rows.start);
+        }
+        located
     }
 
     fn read(&self, located: Located, table: &mut SpanTable) -> Result<(), StorageError> {
@@ -190,40 +215,33 @@ impl<T, L: Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, Stor
                 load(query, &self.prepared, &mut query.whole_head(head)?, runs, table)?;
             }
         }
+        if !self.scope.counts_heads() {
+            table.exclude_from_groups(0..table.len());
+        }
         for (block, runs) in &located.blocks {
+            let first = table.len();
             query.read_whole_block(block, |rows| {
                 query.count_block();
                 load(query, &self.prepared, rows, runs, table)
             })?;
+            if !self.scope.counts_block(block) {
+                table.exclude_from_groups(first..table.len());
+            }
         }
         Ok(())
     }
 }
 
-/// The rows in blocks of some traces, which are numbered from 0.
-fn known(places: &Places, traces: Range<usize>) -> Vec<(Arc<StoredBlock>, Runs)> {
-    let mut blocks: BTreeMap<(u32, BlockId), (Arc<StoredBlock>, Runs)> = BTreeMap::new();
-    let first = traces.start as u32;
-    places.of(first..traces.end as u32, |block, rows, trace| {
-        let place = (block.day, block.id);
-        let (_, runs) = blocks.entry(place).or_insert_with(|| (block.clone(), Runs::new()));
-        runs.push((rows, trace - first));
-    });
-    blocks.into_values().collect()
-}
-
 /// The rows of the traces in heads, as far as they are in the extent.
-fn in_heads(query: &Query, traces: &[(u64, TraceId)]) -> Result<InHeads, StorageError> {
+fn in_heads(query: &Query, traces: &TraceList) -> Result<InHeads, StorageError> {
     let mut found = InHeads::new();
-    if query.heads().next().is_none() {
-        return Ok(found);
-    }
-    let wanted: hashbrown::HashSet<TraceId> = traces.iter().map(|(_, id)| *id).collect();
     for (place, head) in query.heads().enumerate() {
         give_way()?;
         for (number, row) in (0..).zip(&head.batch.rows) {
-            if wanted.contains(&row.trace_id) && query.is_in_extent(head.batch.epoch, row.hash) {
-                found.entry(row.trace_id).or_default().push((place, number));
+            if let Some(trace) = traces.number(&row.trace_id)
+                && query.is_in_extent(head.batch.epoch, row.hash)
+            {
+                found.entry(trace).or_default().push((place, number));
             }
         }
     }

@@ -1,141 +1,120 @@
-//! In which blocks many traces lie. Each block is asked once for all of them: that takes less than looking each trace up.
+//! Locates the parts of many traces in blocks. Each block is read once for all of them.
 
-use super::kinship::Kinship;
+use super::window::{BlockWithTraces, TraceWindow};
 use crate::engine::block::{BlockRows, StoredBlock};
 use crate::engine::error::StorageError;
+use crate::engine::rows::RowSource as _;
 use crate::leaf::fanout;
 use crate::leaf::query::Query;
 use common::ids::TraceId;
+use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-/// The rows that a trace has in a block, from `first` to before `end`. Traces and blocks are named by their numbers.
-#[derive(Clone, Copy, Debug)]
-struct TraceRows {
-    trace: u32,
-    block: u32,
-    first: u32,
-    end: u32,
-    /// The trace is not found if these are all of its spans
-    is_hopeless: bool,
+/// Distinct traces, numbered in the order of their hashes, which is the order of rows in a block.
+pub(super) struct TraceList {
+    pub(super) ids: Vec<TraceId>,
+    numbers: HashMap<TraceId, u32>,
 }
 
-/// Ids with their hashes, by which they are ordered.
-pub(super) type Hashed = Vec<(u64, TraceId)>;
+impl TraceList {
+    /// `traces` may repeat.
+    pub(super) fn new(traces: &[TraceId]) -> Self {
+        let mut hashed: Vec<(u64, TraceId)> = traces.iter().map(|id| (id.hash(), *id)).collect();
+        hashed.sort_unstable();
+        hashed.dedup();
+        let ids: Vec<TraceId> = hashed.into_iter().map(|(_, id)| id).collect();
+        let mut numbers = HashMap::with_capacity(ids.len());
+        numbers.extend(ids.iter().copied().zip(0..));
+        Self { ids, numbers }
+    }
 
-/// Where traces lie in blocks.
-pub(super) struct Places {
-    blocks: Vec<Arc<StoredBlock>>,
-    /// In the order of traces
-    all: Vec<TraceRows>,
+    pub(super) fn number(&self, id: &TraceId) -> Option<u32> {
+        self.numbers.get(id).copied()
+    }
 }
 
-/// What blocks are asked, and what they have.
-struct Asked {
-    traces: Hashed,
-    blocks: Vec<Arc<StoredBlock>>,
-    kinship: Option<Arc<Kinship>>,
-    found: Mutex<Vec<TraceRows>>,
+/// The rows that one trace has in a block.
+#[derive(Clone, Debug)]
+pub(super) struct TracePart {
+    /// The trace's number in its [`TraceList`]
+    pub(super) trace: u32,
+    pub(super) rows: Range<u32>,
 }
 
-impl Places {
-    /// Where `traces` lie; `None` where there are too few of them for so many blocks. Those that `kinship` rules out are no longer
-    /// among them, unless spans of theirs are elsewhere: `is_in_heads` tells of these.
+/// The parts of some traces in one block.
+pub(super) struct BlockParts {
+    pub(super) block: Arc<StoredBlock>,
+    /// Ordered by trace, and so by row
+    pub(super) parts: Vec<TracePart>,
+}
+
+impl BlockParts {
+    /// The parts of `traces` in the window and in the query's extent, ordered by the day and id of their blocks.
     pub(super) fn find(
         query: &Arc<Query>,
-        traces: &mut Hashed,
-        kinship: Option<&Arc<Kinship>>,
-        is_in_heads: impl Fn(TraceId) -> bool,
-    ) -> Result<Option<Self>, StorageError> {
-        let blocks = query.all_blocks();
-        if traces.len() < blocks.len() * query.index.traces_per_block() {
-            return Ok(None);
-        }
-        let asked = Arc::new(Asked {
-            traces: std::mem::take(traces),
-            blocks,
-            kinship: kinship.cloned(),
-            found: Mutex::default(),
-        });
-        let (shared, own) = (asked.clone(), query.clone());
-        fanout::for_each(&query.pool, query.pool.threads(), asked.blocks.len(), move |block| {
-            shared.ask(&own, block)
-        })?;
-        let mut all = std::mem::take(&mut *asked.found.lock());
-        all.sort_unstable_by_key(|place| (place.trace, place.block));
-        let mut kept = Self {
-            blocks: asked.blocks.clone(),
-            all: Vec::with_capacity(all.len()),
-        };
-        let mut left = all.as_slice();
-        for (number, trace) in (0..).zip(&asked.traces) {
-            let (places, rest) = left.split_at(left.iter().take_while(|place| place.trace == number).count());
-            left = rest;
-            if !matches!(places, [only] if only.is_hopeless && !is_in_heads(trace.1)) {
-                let trace_number = traces.len() as u32;
-                let renamed = |place: &TraceRows| TraceRows {
-                    trace: trace_number,
-                    ..*place
-                };
-                kept.all.extend(places.iter().map(renamed));
-                traces.push(*trace);
+        window: TraceWindow,
+        traces: &Arc<TraceList>,
+    ) -> Result<Vec<Self>, StorageError> {
+        let blocks = window.blocks_with(query, &traces.ids)?;
+        let found: Arc<Mutex<Vec<Self>>> = Arc::default();
+        let shared_query = query.clone();
+        let shared_found = found.clone();
+        let traces = traces.clone();
+        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |index| {
+            if let Some(holder) = blocks.get(index) {
+                let parts = shared_query
+                    .read_whole_block(&holder.block, |rows| parts_in(&shared_query, rows, holder, &traces))?;
+                if !parts.is_empty() {
+                    let block = holder.block.clone();
+                    shared_found.lock().push(Self { block, parts });
+                }
             }
-        }
-        Ok(Some(kept))
+            Ok(ControlFlow::Continue(()))
+        })?;
+        let mut found = std::mem::take(&mut *found.lock());
+        // Of two equal records of a span, the first one that is loaded counts: it must be the same one in each slice.
+        found.sort_by_key(|found| (found.block.day, found.block.id));
+        Ok(found)
     }
 
-    /// Calls `each` with the places of some traces: the block, the rows there, and the number of the trace.
-    pub(super) fn of(&self, traces: Range<u32>, mut each: impl FnMut(&Arc<StoredBlock>, Range<u32>, u32)) {
-        let first = self.all.partition_point(|place| place.trace < traces.start);
-        let places = self.all.get(first..).unwrap_or_default().iter();
-        for place in places.take_while(|place| place.trace < traces.end) {
-            if let Some(block) = self.blocks.get(place.block as usize) {
-                each(block, place.first..place.end, place.trace);
-            }
-        }
+    /// The parts of the traces with these numbers.
+    pub(super) fn of_traces(&self, traces: Range<u32>) -> &[TracePart] {
+        let first = self.parts.partition_point(|part| part.trace < traces.start);
+        let end = self.parts.partition_point(|part| part.trace < traces.end);
+        self.parts.get(first..end).unwrap_or_default()
     }
 }
 
-impl Asked {
-    /// Adds the places of traces in one block.
-    fn ask(&self, query: &Query, number: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(block) = self.blocks.get(number) else {
-            return Ok(ControlFlow::Break(()));
+fn parts_in(
+    query: &Query,
+    rows: &mut BlockRows<'_>,
+    holder: &BlockWithTraces,
+    traces: &TraceList,
+) -> Result<Vec<TracePart>, StorageError> {
+    let is_in_extent = |id: &TraceId| query.is_in_extent(holder.block.epoch(), id.hash());
+    let mut parts = Vec::new();
+    let Some(indexed) = &holder.traces else {
+        for (id, rows) in rows.traces(query.tenant())? {
+            if let Some(trace) = traces.number(&id).filter(|_| is_in_extent(&id)) {
+                parts.push(TracePart { trace, rows });
+            }
+        }
+        return Ok(parts);
+    };
+    let mut indexed = indexed.clone();
+    indexed.sort_unstable();
+    indexed.dedup();
+    for trace in indexed {
+        let Some(id) = traces.ids.get(trace as usize).filter(|id| is_in_extent(id)) else {
+            continue;
         };
-        let mut found = query.read_whole_block(block, |rows| self.places(query, rows, number as u32))?;
-        found.retain(|place| {
-            let trace = self.traces.get(place.trace as usize);
-            trace.is_some_and(|(hash, _)| query.is_in_extent(block.epoch(), *hash))
-        });
-        self.found.lock().extend(found);
-        Ok(ControlFlow::Continue(()))
-    }
-
-    fn places(&self, query: &Query, rows: &mut BlockRows<'_>, block: u32) -> Result<Vec<TraceRows>, StorageError> {
-        let known = rows.traces(query.tenant())?;
-        let mut found = Vec::new();
-        // Both are in the order of hashes.
-        let mut left = (0..).zip(&self.traces).peekable();
-        for (id, rows) in &known {
-            let hash = id.hash();
-            while left.next_if(|(_, (before, _))| *before < hash).is_some() {}
-            let same = left.clone().take_while(|(_, (other, _))| *other == hash);
-            let places = same.filter(|(_, (_, other))| other == id).map(|(trace, _)| TraceRows {
-                trace,
-                block,
-                first: rows.start,
-                end: rows.end,
-                is_hopeless: false,
-            });
-            found.extend(places);
+        let found = rows.trace_rows(query.tenant(), *id)?;
+        if let (Some(first), Some(last)) = (found.first(), found.last()) {
+            let rows = *first..last + 1;
+            parts.push(TracePart { trace, rows });
         }
-        if let Some(kinship) = self.kinship.as_ref().filter(|_| !found.is_empty()) {
-            let traces: Vec<Range<u32>> = found.iter().map(|place| place.first..place.end).collect();
-            let hopeless = kinship.rules_out(query, rows, &traces)?;
-            let places = found.iter_mut().zip(hopeless);
-            places.for_each(|(place, is_hopeless)| place.is_hopeless = is_hopeless);
-        }
-        Ok(found)
     }
+    Ok(parts)
 }

@@ -1,6 +1,8 @@
 //! Finds the traces that have the span which a condition on their root requires: no others need be judged. The root may lie in any
-//! block, also outside of the time range. But most blocks are ruled out by their statistics, and of the others one column is read.
+//! block of the window, also outside of the time range. But most blocks are ruled out by their statistics, and of the others one column is read.
 
+use super::slices::SPANS_PER_TRACE;
+use super::window::TraceWindow;
 use crate::engine::error::StorageError;
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::Query;
@@ -15,9 +17,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-
-/// A guess: how many spans a trace has.
-const SPANS_PER_TRACE: usize = 8;
 
 /// A span that each found trace has.
 pub(super) struct RequiredSpan(Arc<RowFilter>);
@@ -49,11 +48,17 @@ impl RequiredSpan {
         required_span(filter, stages).map(compile).transpose()
     }
 
-    /// `None` where more than `most` spans are like that, or where there are so many more blocks than those of the time range that it
-    /// takes less to judge all traces there.
-    pub(super) fn traces(&self, query: &Arc<Query>, most: usize) -> Result<Option<RequiredTraces>, StorageError> {
-        let blocks = query.all_blocks();
-        if blocks.len() * query.index.traces_per_block() > traces_within(query) {
+    /// `None` where more than `most` spans in the window are like that, or where the window has so many blocks that it takes less to
+    /// judge all candidates, of which there are up to `candidates`.
+    pub(super) fn traces(
+        &self,
+        query: &Arc<Query>,
+        window: TraceWindow,
+        candidates: usize,
+        most: usize,
+    ) -> Result<Option<RequiredTraces>, StorageError> {
+        let blocks = window.blocks(query);
+        if blocks.len() * query.index.traces_per_block() > candidates {
             return Ok(None);
         }
         let found = Arc::new(Found {

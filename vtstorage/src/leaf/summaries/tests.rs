@@ -1,6 +1,7 @@
 //! Summaries of random traces, wherever their spans lie, against the reference.
 
 mod roots;
+mod slices;
 
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::{filter, single_column, spans};

@@ -14,10 +14,12 @@ use super::grouping::Grouping;
 use super::members::Members;
 use super::prepared::Aggregation;
 use super::update::update;
+use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::ColumnReuse;
 use crate::leaf::query::Query;
+use crate::leaf::rows::Source;
 use crate::leaf::{sources, weights};
 use common::contract::QueryError;
 use common::ids::TraceId;
@@ -121,21 +123,21 @@ impl Rooted {
     }
 }
 
-/// Groups the spans of `traces`, which may repeat. Gives those that are left to be judged, as several of their spans name no parent;
-/// and the groups of the others with the memory that is reserved for them.
+/// Groups the spans that `traces`, which may repeat, have in `counted`. Their roots are looked for in heads and in `root_blocks`.
+/// Gives the traces that are left to be judged, as several of their spans name no parent; and the groups of the others with the memory
+/// that is reserved for them.
 pub(in crate::leaf) fn group(
     query: &Arc<Query>,
     what: &Arc<Rooted>,
     traces: &[TraceId],
+    counted: Vec<Source>,
+    root_blocks: Vec<Arc<StoredBlock>>,
 ) -> Result<(Vec<TraceId>, (Groups, usize)), StorageError> {
     let mut all = what.accumulator();
-    if traces.is_empty() {
-        return Ok((Vec::new(), all.into_groups()));
-    }
-    let roots = Roots::find(query, traces)?;
+    let roots = Roots::find(query, traces, root_blocks)?;
     let idle: Arc<Mutex<Vec<Accumulator>>> = Arc::default();
     let (what, known, done) = (what.clone(), roots.clone(), idle.clone());
-    sources::for_each(query, sources::within(query)?, move |query, reader| {
+    sources::for_each(query, counted, move |query, reader| {
         let so_far = idle.lock().pop();
         let mut so_far = so_far.unwrap_or_else(|| what.accumulator());
         let added = what.add(query, reader.source(), &known, &mut so_far);

@@ -8,7 +8,7 @@ use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedColumns, RowSet, RowSource};
 use crate::leaf::filter::RowFilter;
 use crate::leaf::query::Query;
-use crate::leaf::{fanout, sources};
+use crate::leaf::sources;
 use common::contract::QueryContext;
 use common::ids::{TenantId, TraceId};
 use common::query::eval::ColumnValue;
@@ -17,8 +17,7 @@ use common::schedule::give_way;
 use common::value::AttrValue;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
+use parking_lot::RwLock;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -31,7 +30,7 @@ const UNCERTAIN: u32 = u32::MAX;
 /// What a trace takes in a table that may be half empty.
 const BYTES_PER_TRACE: usize = 2 * size_of::<(TraceId, u32)>();
 
-/// Traces that are put into the table, or looked up in the index, between pauses.
+/// Traces that are put into the table between pauses.
 const TRACES_PER_TURN: usize = 1 << 12;
 
 /// What is asked of a root. A trace without one has neither.
@@ -72,8 +71,12 @@ impl Drop for Roots {
 }
 
 impl Roots {
-    /// Finds those of `traces`, which may repeat.
-    pub(super) fn find(query: &Arc<Query>, traces: &[TraceId]) -> Result<Arc<Self>, StorageError> {
+    /// Finds those of `traces`, which may repeat, in heads and in `blocks`.
+    pub(super) fn find(
+        query: &Arc<Query>,
+        traces: &[TraceId],
+        blocks: Vec<Arc<StoredBlock>>,
+    ) -> Result<Arc<Self>, StorageError> {
         let mut roots = Self {
             numbers: HashMap::new(),
             all: RwLock::new(vec![Root::default()]),
@@ -87,8 +90,8 @@ impl Roots {
             roots.numbers.extend(some.iter().map(|trace| (*trace, NO_ROOT.into())));
         }
         let (roots, without_parent) = (Arc::new(roots), RowFilter::compile(&Filter::without_parent())?);
-        let (shared, sources) = (roots.clone(), sources::heads_and(query, blocks_of(query, traces)?));
-        sources::for_each(query, sources, move |query, reader| {
+        let shared = roots.clone();
+        sources::for_each(query, sources::heads_and(query, blocks), move |query, reader| {
             if let Some(rows) = without_parent.select(reader.source(), query.tenant(), &[])? {
                 shared.add(reader.source(), query.tenant(), &rows)?;
             }
@@ -173,27 +176,6 @@ impl Roots {
         }
         Ok(SourceRoots { tenant, runs, roots })
     }
-}
-
-/// The blocks that may have spans of some traces: all of them, unless it takes less to look each trace up.
-fn blocks_of(query: &Arc<Query>, traces: &[TraceId]) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
-    let all = query.all_blocks();
-    if traces.len() >= all.len() * query.index.traces_per_block() {
-        return Ok(all);
-    }
-    let mut hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();
-    hashes.sort_unstable();
-    let found: Arc<Mutex<BTreeMap<_, _>>> = Arc::default();
-    let (shared, known, parts) = (query.clone(), found.clone(), hashes.len().div_ceil(TRACES_PER_TURN));
-    fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| {
-        let hashes = hashes.chunks(TRACES_PER_TURN).nth(part).unwrap_or_default();
-        let blocks = shared.index.blocks_of_traces(&shared.view, shared.tenant(), hashes)?;
-        let blocks = blocks.into_iter().flatten();
-        known.lock().extend(blocks.map(|block| ((block.day, block.id), block)));
-        Ok(ControlFlow::Continue(()))
-    })?;
-    let found = std::mem::take(&mut *found.lock());
-    Ok(found.into_values().collect())
 }
 
 /// The roots of the rows of one source. Rows of traces that were not asked for, or whose root is uncertain, are not among them.

@@ -20,7 +20,7 @@ use proptest::sample::select;
 use std::time::Duration;
 
 /// Traces without a root, with one, and with several spans that name no parent.
-fn rooted_spans() -> impl Strategy<Value = Vec<Span>> {
+pub(super) fn rooted_spans() -> impl Strategy<Value = Vec<Span>> {
     (spans(60), vec((1..20u8, 0..4u8), 60)).prop_map(|(mut spans, changes)| {
         for (span, (trace, parent)) in spans.iter_mut().zip(changes) {
             span.trace_id = TraceId([trace; 16]);
@@ -34,7 +34,7 @@ fn of_root() -> impl Strategy<Value = Expr> {
     select(vec![TraceField::RootName, TraceField::RootService]).prop_map(Expr::Trace)
 }
 
-fn condition() -> BoxedStrategy<Filter> {
+pub(super) fn condition() -> BoxedStrategy<Filter> {
     let how = select(vec![
         Comparison::Equal,
         Comparison::Equal,
@@ -60,7 +60,7 @@ fn condition() -> BoxedStrategy<Filter> {
     combined.boxed()
 }
 
-fn stage() -> impl Strategy<Value = Stage> {
+pub(super) fn stage() -> impl Strategy<Value = Stage> {
     let sides = || (condition(), condition()).prop_map(|(a, b)| Box::new((Choice::Spans(a), Choice::Spans(b))));
     let keep = select(vec![Keep::Related, Keep::Unrelated, Keep::Both]);
     let how = Relation::Descendant;
@@ -73,13 +73,13 @@ fn stage() -> impl Strategy<Value = Stage> {
     choice.prop_map(Stage::Choose)
 }
 
-fn key() -> impl Strategy<Value = SpanKey> {
+pub(super) fn key() -> impl Strategy<Value = SpanKey> {
     let holds = condition().prop_map(|condition| Expr::Holds(condition.into()));
     let of = prop_oneof![2 => of_root(), 1 => single_column().prop_map(Expr::Column), 1 => holds];
     of.prop_map(|of| SpanKey { of, bucket: None })
 }
 
-fn grouped(stages: Vec<Stage>, by: Vec<SpanKey>) -> Shape {
+pub(super) fn grouped(stages: Vec<Stage>, by: Vec<SpanKey>) -> Shape {
     let duration = || Some(Column::Field(SpanField::Duration));
     let functions = vec![
         counted_spans(),
@@ -95,14 +95,14 @@ fn grouped(stages: Vec<Stage>, by: Vec<SpanKey>) -> Shape {
     })
 }
 
-fn text(answer: Answer) -> String {
+pub(super) fn text(answer: Answer) -> String {
     match answer {
         Answer::Groups { .. } => format!("{:?}", aggregates::comparable(groups(answer))),
         answer => comparable(answer),
     }
 }
 
-fn expected(plan: &Plan, spans: &[Span]) -> String {
+pub(super) fn expected(plan: &Plan, spans: &[Span]) -> String {
     text(memory::answer(plan, spans, &QueryContext::unlimited()).unwrap())
 }
 
@@ -165,7 +165,7 @@ fn many_traces() -> Vec<Span> {
     (0..600).flat_map(trace).collect()
 }
 
-fn root_is(name: &str) -> Filter {
+pub(super) fn root_is(name: &str) -> Filter {
     Filter::compare(
         Expr::Trace(TraceField::RootName),
         Comparison::Equal,
@@ -226,7 +226,8 @@ fn roots_keep_to_the_memory() {
         )
     };
     assert_eq!(text(ask(1 << 20).unwrap()), expected(&plan, &spans));
-    let refused = ask(60_000);
+    // The smallest slice, a head and a block, has 480 traces.
+    let refused = ask(30_000);
     assert!(
         matches!(&refused, Err(QueryError::OverBudget { what, .. }) if what.contains("roots")),
         "{refused:?}"
