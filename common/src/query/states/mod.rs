@@ -5,6 +5,7 @@
 //! here.
 
 mod count;
+mod counters;
 mod extreme;
 mod key_set;
 mod list;

@@ -4,6 +4,7 @@
 //! share of the number, whatever its size, and finding the bucket takes no logarithm.
 
 use super::Partial;
+use super::counters::Counters;
 use crate::wire::packed;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -29,13 +30,13 @@ pub(super) struct Sketch {
 struct Buckets {
     first: usize,
     #[serde(serialize_with = "packed_hits")]
-    hits: Vec<u64>,
+    hits: Counters,
     total: u64,
 }
 
 /// Most hits are few: they are sent in as many bytes as the largest needs.
-fn packed_hits<S: Serializer>(hits: &[u64], serializer: S) -> Result<S::Ok, S::Error> {
-    let hits: Vec<i64> = hits.iter().map(|hits| hits.cast_signed()).collect();
+fn packed_hits<S: Serializer>(hits: &Counters, serializer: S) -> Result<S::Ok, S::Error> {
+    let hits: Vec<i64> = hits.iter().map(u64::cast_signed).collect();
     packed::serialize(&hits, serializer)
 }
 
@@ -56,12 +57,12 @@ impl TryFrom<ReceivedBuckets> for Buckets {
         if first.saturating_add(hits.len()) > BUCKETS {
             return Err("a bucket of no number");
         }
-        let hits: Vec<u64> = hits.into_iter().map(i64::cast_unsigned).collect();
-        let sum = hits.iter().try_fold(0u64, |sum, hits| sum.checked_add(*hits));
-        match sum == Some(total) {
-            true => Ok(Self { first, hits, total }),
-            false => Err("buckets with another total"),
+        let counts = || hits.iter().map(|hits| hits.cast_unsigned());
+        if counts().try_fold(0, u64::checked_add) != Some(total) {
+            return Err("buckets with another total");
         }
+        let hits = Counters::new(counts(), total);
+        Ok(Self { first, hits, total })
     }
 }
 
@@ -125,64 +126,51 @@ fn bucket_of(value: f64) -> usize {
 impl Buckets {
     /// Positive integers, whose ends make the room.
     fn add_ints(&mut self, values: &[i64], (least, greatest): (i64, i64)) {
-        self.make_room(bucket_of(least as f64));
-        self.make_room(bucket_of(greatest as f64));
+        self.make_room(bucket_of(least as f64), bucket_of(greatest as f64), values.len() as u64);
         let first = self.first;
-        for value in values {
-            let place = bucket_of(*value as f64).wrapping_sub(first);
-            if let Some(hits) = self.hits.get_mut(place) {
-                *hits += 1;
-            }
-        }
-        self.total += values.len() as u64;
+        let indexes = values.iter().map(|value| bucket_of(*value as f64).wrapping_sub(first));
+        self.hits.add(indexes, 1);
     }
 
     fn add(&mut self, bucket: usize, times: u64) {
-        if let Some(hits) = bucket.checked_sub(self.first).and_then(|at| self.hits.get_mut(at)) {
-            *hits += times;
-        } else {
-            self.make_room(bucket);
-            if let Some(hits) = bucket.checked_sub(self.first).and_then(|at| self.hits.get_mut(at)) {
-                *hits += times;
-            }
-        }
-        self.total += times;
+        self.make_room(bucket, bucket, times);
+        self.hits.add(std::iter::once(bucket - self.first), times);
     }
 
     fn merge(&mut self, other: Self) {
         let Some(last) = other.hits.len().checked_sub(1) else {
             return;
         };
-        self.make_room(other.first);
-        self.make_room(other.first + last);
-        let mine = self.hits.iter_mut().skip(other.first.saturating_sub(self.first));
-        mine.zip(&other.hits).for_each(|(mine, theirs)| *mine += theirs);
-        self.total += other.total;
+        self.make_room(other.first, other.first + last, other.total);
+        self.hits.merge(other.first - self.first, &other.hits);
     }
 
-    fn make_room(&mut self, bucket: usize) {
-        if self.hits.is_empty() {
-            self.first = bucket;
+    /// Prepares for `count` more numbers in the buckets `lowest..=highest`, and adds them to the total.
+    #[inline]
+    fn make_room(&mut self, lowest: usize, highest: usize, count: u64) {
+        self.total += count;
+        self.hits.widen_for(self.total);
+        let len = self.hits.len();
+        if len == 0 {
+            self.first = lowest;
         }
-        if let Some(missing) = self.first.checked_sub(bucket).filter(|missing| *missing > 0) {
-            self.hits.splice(0..0, std::iter::repeat_n(0, missing));
-            self.first = bucket;
-        }
-        let needed = bucket - self.first + 1;
-        if self.hits.len() < needed {
-            self.hits.resize(needed, 0);
+        let before = self.first.saturating_sub(lowest);
+        let after = (highest + 1).saturating_sub(self.first + len);
+        if before > 0 || after > 0 {
+            self.hits.pad(before, after);
+            self.first -= before;
         }
     }
 
     /// The middles of buckets that have hits, with these.
     fn used(&self) -> impl DoubleEndedIterator<Item = (f64, u64)> {
-        let hits = self.hits.iter().enumerate().filter(|(_, hits)| **hits > 0);
-        hits.map(|(place, hits)| (middle(self.first + place), *hits))
+        let hits = self.hits.iter().enumerate().filter(|(_, hits)| *hits > 0);
+        hits.map(|(place, hits)| (middle(self.first + place), hits))
     }
 
     fn at(&self, rank: u64) -> f64 {
         let mut below = 0;
-        for (bucket, hits) in (self.first..).zip(&self.hits) {
+        for (bucket, hits) in (self.first..).zip(self.hits.iter()) {
             below += hits;
             if rank < below {
                 return middle(bucket);
@@ -216,12 +204,12 @@ impl Partial for Sketch {
     fn scale(&mut self, times: u64) {
         self.zeros *= times;
         for buckets in [&mut self.negative, &mut self.positive] {
-            buckets.hits.iter_mut().for_each(|hits| *hits *= times);
             buckets.total *= times;
+            buckets.hits = Counters::new(buckets.hits.iter().map(|hits| hits * times), buckets.total);
         }
     }
 
     fn memory_bytes(&self) -> usize {
-        (self.negative.hits.capacity() + self.positive.hits.capacity()) * size_of::<u64>()
+        self.negative.hits.memory_bytes() + self.positive.hits.memory_bytes()
     }
 }

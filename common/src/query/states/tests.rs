@@ -233,3 +233,28 @@ fn texts_that_are_sampled_keep_their_weights() {
     (0..20_000).for_each(|_| quantile.update_text(&"b".into()));
     assert_eq!([0.6, 0.9].map(|phi| quantile.text(phi)), ["a".into(), "b".into()]);
 }
+
+#[test]
+fn sketch_counters_widen_before_they_overflow() {
+    let sketch_of = |times: u64| {
+        let mut sketch = sketch::Sketch::default();
+        sketch.add(1_000.0, times);
+        sketch
+    };
+    for (limit, width) in [(u64::from(u16::MAX), 2), (u64::from(u32::MAX), 4)] {
+        let mut added = sketch_of(limit);
+        let mut ints = added.clone();
+        let mut merged = sketch_of(1);
+        let mut scaled = sketch_of(limit / 2 + 1);
+        assert_eq!(ints.memory_bytes(), width);
+        added.add(1_000.0, 1);
+        ints.add_ints(&[1_000], (1_000, 1_000));
+        merged.merge(sketch_of(limit));
+        scaled.scale(2);
+        let received = postcard::from_bytes(&postcard::to_stdvec(&added).unwrap()).unwrap();
+        for sketch in [added, ints, merged, scaled, received] {
+            assert_eq!(sketch.in_order(), [(1_002.0, limit + 1)]);
+            assert_eq!(sketch, sketch_of(limit + 1));
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The bucket counters of a sketch, stored in the narrowest integer type that holds their total.
+//!
+//! A chart has one sketch per series and step, each with some thousand buckets. Most sketches count few values, so 64-bit
+//! counters would waste three quarters of the memory. No counter exceeds the total, so increments need no overflow check.
+
+use std::ops::AddAssign;
+
+/// A list of counters.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Counters {
+    U16(Vec<u16>),
+    U32(Vec<u32>),
+    U64(Vec<u64>),
+}
+
+/// Evaluates the expression with the list in its own integer type.
+macro_rules! with_list {
+    ($counters:expr, $list:ident => $body:expr) => {
+        match $counters {
+            Counters::U16($list) => $body,
+            Counters::U32($list) => $body,
+            Counters::U64($list) => $body,
+        }
+    };
+}
+
+trait Counter: Copy + Default + AddAssign + Into<u64> + TryFrom<u64> {
+    /// The count must fit: callers widen the list first.
+    fn from_count(count: u64) -> Self {
+        Self::try_from(count).unwrap_or_default()
+    }
+
+    fn to_count(self) -> u64 {
+        self.into()
+    }
+}
+
+impl Counter for u16 {}
+impl Counter for u32 {}
+impl Counter for u64 {}
+
+impl Default for Counters {
+    fn default() -> Self {
+        Self::U16(Vec::new())
+    }
+}
+
+impl Counters {
+    /// `total` is the sum of `counts`.
+    pub(super) fn new(counts: impl Iterator<Item = u64>, total: u64) -> Self {
+        match Self::width_for(total) {
+            2 => Self::U16(counts.map(Counter::from_count).collect()),
+            4 => Self::U32(counts.map(Counter::from_count).collect()),
+            _ => Self::U64(counts.collect()),
+        }
+    }
+
+    /// Bytes per counter in a list with this total.
+    pub(super) fn width_for(total: u64) -> usize {
+        if total <= u64::from(u16::MAX) {
+            2
+        } else if total <= u64::from(u32::MAX) {
+            4
+        } else {
+            8
+        }
+    }
+
+    fn width(&self) -> usize {
+        match self {
+            Self::U16(_) => 2,
+            Self::U32(_) => 4,
+            Self::U64(_) => 8,
+        }
+    }
+
+    /// Must be called with the new total before anything is added.
+    #[inline]
+    pub(super) fn widen_for(&mut self, total: u64) {
+        if Self::width_for(total) > self.width() {
+            *self = Self::new(self.iter(), total);
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        with_list!(self, list => list.len())
+    }
+
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = u64> + ExactSizeIterator {
+        (0..self.len()).map(move |index| with_list!(self, list => list.get(index).map_or(0, |count| count.to_count())))
+    }
+
+    /// Adds `times` to the counter at each of the indexes.
+    #[inline]
+    pub(super) fn add(&mut self, indexes: impl Iterator<Item = usize>, times: u64) {
+        with_list!(self, list => add(list, indexes, times));
+    }
+
+    /// Adds the counters of `other` to those from `offset` on.
+    pub(super) fn merge(&mut self, offset: usize, other: &Self) {
+        with_list!(self, list => with_list!(other, other => merge(list, offset, other)));
+    }
+
+    /// Inserts zeros at both ends.
+    pub(super) fn pad(&mut self, before: usize, after: usize) {
+        with_list!(self, list => {
+            list.resize(list.len() + before + after, 0);
+            list.rotate_right(before);
+        });
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        with_list!(self, list => list.shrink_to_fit());
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        with_list!(self, list => list.capacity()) * self.width()
+    }
+}
+
+#[inline]
+fn add<T: Counter>(list: &mut [T], indexes: impl Iterator<Item = usize>, times: u64) {
+    let times = T::from_count(times);
+    for index in indexes {
+        if let Some(count) = list.get_mut(index) {
+            *count += times;
+        }
+    }
+}
+
+fn merge<T: Counter, U: Counter>(list: &mut [T], offset: usize, other: &[U]) {
+    for (count, more) in list.iter_mut().skip(offset).zip(other) {
+        *count += T::from_count(more.to_count());
+    }
+}
