@@ -8,6 +8,9 @@ use std::collections::VecDeque;
 /// A number, and how many times it is there.
 type Counted = (f64, u64);
 
+/// A bucket with up to this capacity is never shrunk.
+const SMALL_BUCKET: usize = 256;
+
 /// Numbers that leave in the order in which they came.
 pub(super) struct RankedNumbers {
     /// The [`size`] with which the first bucket begins
@@ -66,6 +69,10 @@ impl RankedNumbers {
         oldest.for_each(|(number, times)| {
             if let Some((bucket, count)) = self.bucket(number) {
                 bucket.pop_front();
+                // Memory is reserved for one window only, and numbers may move to other buckets over time.
+                if bucket.capacity() > SMALL_BUCKET && bucket.len() < bucket.capacity() / 4 {
+                    bucket.shrink_to(bucket.capacity() / 2);
+                }
                 *count -= times;
                 self.total -= times;
             }

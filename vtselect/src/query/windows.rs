@@ -168,13 +168,28 @@ impl<'q> WindowTimes<'q> {
     pub fn finish(mut self, count: usize, share: f64, query: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
         // Later parts neither begin nor end in earlier windows: those that a window loses are the first that it had.
         self.0.sort_by_key(|(windows, _)| (windows.start, windows.end));
-        let values = self.0.iter().map(|(_, times)| times.number_count()).sum::<usize>();
-        let bytes = values.saturating_mul(BYTES_PER_VALUE);
+        let bytes = self.peak_values().saturating_mul(BYTES_PER_VALUE);
         let reserved = query.reserve(bytes, "computing quantiles");
         let found = reserved.and_then(|()| self.slide(count, share));
         // What is refused counts as well.
         query.release(bytes);
         found
+    }
+
+    /// The most values that [`Self::slide`] holds at a time. It adds the parts that enter a window before it removes those that
+    /// leave. The parts must be sorted.
+    fn peak_values(&self) -> usize {
+        let mut leaving = self.0.iter().peekable();
+        let mut held = 0;
+        let mut peak = 0;
+        for (entering, times) in &self.0 {
+            while let Some((_, times)) = leaving.next_if(|(windows, _)| windows.end < entering.start) {
+                held -= times.number_count();
+            }
+            held += times.number_count();
+            peak = peak.max(held);
+        }
+        peak
     }
 
     /// Goes from window to window with the values that each has.
@@ -309,6 +324,16 @@ mod tests {
         );
         let greatest = times(&many).finish(11, 1.0, &QueryContext::unlimited()).unwrap();
         assert_eq!(greatest, [Some(20_000.0); 11]);
+    }
+
+    #[test]
+    fn memory_of_quantiles_depends_on_the_window_and_not_on_the_range() {
+        let part = quantile(&(1..=100).collect::<Vec<_>>());
+        let mut times = WindowTimes::default();
+        (0..1_000).for_each(|window| times.add(window..window + 2, &part));
+        // Two parts are in a window, and a third one enters before the first one leaves.
+        let context = QueryContext::new(Duration::from_secs(60), 300 * BYTES_PER_VALUE);
+        assert_eq!(times.finish(1_001, 1.0, &context).unwrap(), [Some(100.0); 1_001]);
     }
 
     #[tokio::test]
