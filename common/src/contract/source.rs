@@ -18,9 +18,10 @@ pub trait SpanSource: Send + Sync + 'static {
 /// Runs `plan` and merges all parts of its answer.
 pub async fn collect(source: &dyn SpanSource, plan: Plan, context: QueryContext) -> Result<Answer, QueryError> {
     let mut whole = Answer::empty_for(&plan);
-    let mut parts = source.query(plan.clone(), context).await?;
+    let mut parts = source.query(plan.clone(), context.clone()).await?;
     while let Some(part) = parts.next().await {
         whole.merge(part?);
+        whole.compact_if_needed(&context);
     }
     whole.finish(&plan);
     Ok(whole)

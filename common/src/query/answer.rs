@@ -2,6 +2,7 @@
 
 use super::traces::TraceSummary;
 use super::{AttrLevel, CatalogueQuery, Column, Groups, Plan, RowPart, Shape};
+use crate::contract::QueryContext;
 use crate::span::{SpanKind, Trace};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -166,6 +167,13 @@ impl Answer {
                 stats.add(&s);
             }
             _ => debug_assert!(false, "parts of one answer have one shape"),
+        }
+    }
+
+    /// See [`Groups::compact_if_needed`]. Other answers do not change.
+    pub fn compact_if_needed(&mut self, context: &QueryContext) {
+        if let Self::Groups { groups, .. } = self {
+            groups.compact_if_needed(context);
         }
     }
 

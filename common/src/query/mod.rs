@@ -49,7 +49,7 @@ pub use differences::{Counted, CountedOf, DifferencesQuery, FieldValues};
 pub use expr::{Arithmetic, Case, Comparison, Expr, TraceField};
 pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, double_text, field_text, is_always_shown};
 pub use filter::{Filter, Predicate};
-pub use groups::{Groups, KeyList, KeyTable, KeyValue};
+pub use groups::{Groups, KeyList, KeyTable, KeyValue, exceeds_soft_limit, soft_memory_limit};
 pub use plan::{CatalogueQuery, Order, Plan, Shape};
 pub use present::{
     EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, has_text, inner_keys, own_attributes, present_columns, present_keys,

@@ -45,6 +45,7 @@ impl TempoSession {
                 let mut parts = self.session.parts(of_tenant).await?;
                 while let Some(part) = parts.next().await {
                     whole = self.merged(whole, part?).await?;
+                    whole.compact_if_needed(self.context());
                 }
             }
             if !self.others.0.is_empty() {

@@ -41,7 +41,7 @@ use crate::engine::rows::RowSet;
 use crate::engine::store::HeadBatch;
 use accumulator::Accumulator;
 use columns::Columns;
-use common::query::Groups;
+use common::query::{Groups, exceeds_soft_limit, soft_memory_limit};
 use common::schedule::part as part_of_work;
 pub(super) use graph::service_graph;
 use grouping::Grouping;
@@ -75,11 +75,13 @@ pub(super) fn aggregate(query: &Arc<Query>, what: Arc<Aggregation>) -> Result<(G
         blocks,
         heads: query.heads_within().cloned().collect(),
         idle: Mutex::new(vec![first]),
+        merged: Mutex::default(),
     });
     let shared = work.clone();
     let parts = work.blocks.len() + work.heads.len().div_ceil(HEADS_PER_PART);
     fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| shared.part(part))?;
-    let mut done = std::mem::take(&mut *work.idle.lock()).into_iter();
+    let merged = work.merged.lock().take();
+    let mut done = merged.into_iter().chain(std::mem::take(&mut *work.idle.lock()));
     let mut all = done.next().unwrap_or_else(|| Accumulator::new(&work.what));
     for other in done {
         all.merge(other)?;
@@ -135,6 +137,8 @@ struct RunningAggregation {
     heads: Vec<HeadBatch>,
     /// What threads know that are not at work: as many as ever worked at a time
     idle: Mutex<Vec<Accumulator>>,
+    /// The groups that threads have handed over because memory was short
+    merged: Mutex<Option<Accumulator>>,
 }
 
 impl RunningAggregation {
@@ -167,8 +171,34 @@ impl RunningAggregation {
             }
         }
         all.account(&self.query.context)?;
-        self.idle.lock().push(all);
+        if self.exceeds_thread_share(&all) {
+            self.merge_early(all)?;
+        } else {
+            self.idle.lock().push(all);
+        }
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Over a long range every thread sees every group, so memory would grow with the number of threads.
+    fn exceeds_thread_share(&self, accumulator: &Accumulator) -> bool {
+        let context = &self.query.context;
+        let threads = self.query.pool.threads();
+        threads > 1 && exceeds_soft_limit(context, 0) && accumulator.bytes() > soft_memory_limit(context) / threads
+    }
+
+    /// Merges a thread's groups into those that all threads share.
+    fn merge_early(&self, mut accumulator: Accumulator) -> Result<(), StorageError> {
+        loop {
+            // Merging gives way to other queries, so it must not hold the lock. Another thread may fill the slot meanwhile.
+            let mut slot = self.merged.lock();
+            let Some(other) = slot.take() else {
+                *slot = Some(accumulator);
+                return Ok(());
+            };
+            drop(slot);
+            accumulator.merge(other)?;
+            accumulator.account(&self.query.context)?;
+        }
     }
 
     /// Adds the matching rows of a source; false if its statistics ruled it out.

@@ -1,6 +1,7 @@
 //! Groups of spans: their keys, and for each function the states of all groups in one list. A million groups are some
 //! large allocations, not some for each group; they merge by a table of their keys, and travel as they lie.
 
+mod compaction;
 mod key;
 mod keys;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use crate::wire::raw::Raw;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::BTreeMap;
 
+pub use compaction::{exceeds_soft_limit, soft_memory_limit};
 pub use key::KeyValue;
 pub use keys::{KeyList, KeyTable};
 

@@ -7,7 +7,8 @@ use super::sketch::Sketch;
 use super::{End, Extreme, Partial, Text};
 use serde::{Deserialize, Serialize};
 
-/// Quantiles of up to so many values that are not empty are exact, and shown as the values were given.
+/// Quantiles of up to so many values that are not empty are exact, and shown as the values were given, unless the query
+/// runs short of memory ([`Quantile::compact`]).
 pub const EXACT_VALUES: usize = 10_000;
 
 /// Quantiles of more numbers differ from an exact one by at most this share of it. The least and the greatest value
@@ -118,6 +119,28 @@ impl Quantile {
         self.empty += times;
     }
 
+    /// Replaces exact numbers by the sketch if that takes less memory. Strings are kept: a sample of them would be no smaller.
+    pub fn compact(&mut self) {
+        if self.spilled.is_none() && self.texts.is_empty() && self.is_larger_than_sketch() {
+            self.spill();
+        }
+        if let Some(spilled) = &mut self.spilled {
+            spilled.numbers.shrink_to_fit();
+        }
+    }
+
+    fn is_larger_than_sketch(&self) -> bool {
+        let Some(available) = self.memory_bytes().checked_sub(size_of::<Spilled>()) else {
+            return false;
+        };
+        Sketch::bytes_for(self.numbers().map(|(number, _)| number)) < available
+    }
+
+    /// The number of values, empty ones included.
+    pub fn count(&self) -> u64 {
+        self.empty + self.values()
+    }
+
     /// The value with the share `phi` of the values below it; empty when there was none.
     pub fn text(&self, phi: f64) -> Text {
         let Some(rank) = self.rank(phi) else {
@@ -147,7 +170,7 @@ impl Quantile {
 
     /// The place of a quantile among the values that are not empty; `None` if it is empty.
     fn rank(&self, phi: f64) -> Option<u64> {
-        let total = self.empty + self.values();
+        let total = self.count();
         let rank = ((phi * total as f64) as u64).min(total.saturating_sub(1));
         rank.checked_sub(self.empty)
     }

@@ -88,6 +88,27 @@ impl Sketch {
         }
     }
 
+    /// The memory that a sketch of these numbers would need, without building it.
+    pub(super) fn bytes_for(numbers: impl Iterator<Item = f64>) -> usize {
+        // The lowest and highest bucket of the negative numbers, and of the positive ones.
+        let mut ranges = [(usize::MAX, 0); 2];
+        let mut count = 0;
+        for number in numbers.filter(|number| *number != 0.0) {
+            let (lowest, highest) = &mut ranges[usize::from(number > 0.0)];
+            let bucket = bucket_of(number.abs());
+            *lowest = bucket.min(*lowest);
+            *highest = bucket.max(*highest);
+            count += 1;
+        }
+        let buckets = ranges.map(|(lowest, highest)| (highest + 1).saturating_sub(lowest));
+        buckets.iter().sum::<usize>() * Counters::width_for(count)
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.negative.hits.shrink_to_fit();
+        self.positive.hits.shrink_to_fit();
+    }
+
     pub(super) fn count(&self) -> u64 {
         self.negative.total + self.zeros + self.positive.total
     }

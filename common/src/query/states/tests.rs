@@ -258,3 +258,33 @@ fn sketch_counters_widen_before_they_overflow() {
         }
     }
 }
+
+#[test]
+fn compaction_switches_to_the_sketch_only_where_that_is_smaller() {
+    // From 0.1 ms to 2.5 s.
+    let durations = |count: i64| -> Vec<i64> { (1..=count).map(|n| 100_000 * (1 + n * 7_919 % 25_000)).collect() };
+    let exact = |values: &[i64]| {
+        let mut quantile = Quantile::default();
+        quantile.update_i64s(values);
+        quantile
+    };
+    let values = durations(9_000);
+    let mut many = exact(&values);
+    many.compact();
+    assert!(many.memory_bytes() < 5_000, "{}", many.memory_bytes());
+    assert_eq!(many.count(), 9_000);
+    for phi in [0.0, 0.5, 0.95, 1.0] {
+        let found: f64 = many.text(phi).parse().unwrap();
+        assert!((found / exact_quantile(&values, phi) as f64 - 1.0).abs() <= RELATIVE_ERROR);
+    }
+
+    let mut with_string = exact(&values);
+    with_string.update_text(&text("slow"));
+    let mut far_apart = exact(&values);
+    far_apart.update_f64(1e300);
+    for mut kept in [exact(&durations(100)), with_string, far_apart] {
+        let before = kept.clone();
+        kept.compact();
+        assert_eq!(kept, before);
+    }
+}

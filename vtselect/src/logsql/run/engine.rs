@@ -146,11 +146,16 @@ impl Engine {
     pub(super) fn groups(&self, plan: Plan, run: Explain) -> Result<(Groups, Account), ExecError> {
         let mut account = Account::beside_pipes(self.limits(), "the list of groups");
         let mut whole = Answer::empty_for(&plan);
+        let mut accounted = 0;
         self.each_part(plan, run, &mut |part| {
-            if let Answer::Groups { groups, .. } = &part {
-                account.grow(groups.memory_bytes())?;
-            }
+            // Nodes mostly return the same groups, so the merged result is measured, not the sum of its parts.
+            account.shrink(accounted);
             whole.merge(part);
+            whole.compact_if_needed(self.limits());
+            if let Answer::Groups { groups, .. } = &whole {
+                accounted = groups.memory_bytes();
+                account.grow(accounted)?;
+            }
             Ok(Flow::More)
         })?;
         match whole {

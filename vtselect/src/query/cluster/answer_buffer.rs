@@ -107,7 +107,9 @@ impl AnswerBuffer {
     ///
     /// # Errors
     /// [`QueryError::OverBudget`] where it must be kept and is too large.
-    pub(super) async fn add(&mut self, part: Answer) -> Result<(), QueryError> {
+    pub(super) async fn add(&mut self, mut part: Answer) -> Result<(), QueryError> {
+        // Each node keeps to its own limit, but their answers are buffered here at the same time.
+        part.compact_if_needed(&self.out.context);
         let bytes = weight::of_answer(&part);
         let room = Reserved::new(
             &self.out.context,

@@ -4,8 +4,8 @@ use super::grouping::Grouping;
 use super::prepared::Aggregation;
 use crate::engine::error::StorageError;
 use common::contract::{QueryContext, QueryError};
-use common::query::Groups;
 use common::query::states::{State, StateList, StateMut};
+use common::query::{Groups, exceeds_soft_limit};
 use common::schedule::give_way;
 
 /// What one thread knows of the groups that it has seen.
@@ -17,6 +17,8 @@ pub(super) struct Accumulator {
     inner: usize,
     /// Spans that were added since
     unmeasured: usize,
+    /// The value of `inner` after the last compaction
+    compacted: usize,
     /// Bytes that are reserved with the query
     reserved: usize,
 }
@@ -47,6 +49,7 @@ impl Accumulator {
             fresh,
             inner: 0,
             unmeasured: 0,
+            compacted: 0,
             reserved: 0,
         }
     }
@@ -96,25 +99,39 @@ impl Accumulator {
         self.unmeasured = self.unmeasured.saturating_add(spans);
     }
 
-    /// Reserves the memory that is used now.
+    /// Adjusts the reservation to the memory that is used now. Compacts the groups first if the query is short of memory.
     pub(super) fn account(&mut self, context: &QueryContext) -> Result<(), QueryError> {
         // Measuring all states after each of many sources would take longer than adding to them.
         if self.unmeasured >= self.groups.len() {
             self.inner = self.groups.inner_bytes();
             self.unmeasured = 0;
         }
-        let bytes = self.groups.own_bytes() + self.inner;
-        if let Some(more) = bytes.checked_sub(self.reserved) {
-            self.reserved = bytes;
-            context.reserve(more, "grouping spans")?;
+        // A compaction reads all exact values. Waiting for 25 % of growth keeps its cost proportional to the values added.
+        let has_grown = self.inner > self.compacted + self.compacted / 4;
+        if has_grown && exceeds_soft_limit(context, self.bytes().saturating_sub(self.reserved)) {
+            self.groups.compact_by_turns(&mut give_way)?;
+            self.inner = self.groups.inner_bytes();
+            self.compacted = self.inner;
+        }
+        let bytes = self.bytes();
+        let before = std::mem::replace(&mut self.reserved, bytes);
+        match bytes.checked_sub(before) {
+            Some(more) => context.reserve(more, "grouping spans")?,
+            None => context.release(before - bytes),
         }
         Ok(())
+    }
+
+    /// The memory of the groups, as last measured.
+    pub(super) fn bytes(&self) -> usize {
+        self.groups.own_bytes() + self.inner
     }
 
     /// Adds what another thread knows.
     pub(super) fn merge(&mut self, other: Self) -> Result<(), QueryError> {
         self.reserved += other.reserved;
         self.unmeasured = usize::MAX;
+        self.compacted = self.compacted.max(other.compacted);
         self.groups.merge_by_turns(other.groups, &mut give_way)
     }
 

@@ -6,7 +6,7 @@ use common::contract::{QueryContext, QueryError};
 use common::memory;
 use common::query::natural_order::OrderKey;
 use common::query::scalar::{Bucket, BucketSize, MINUTE};
-use common::query::states::{End, Pick, State};
+use common::query::states::{End, Pick, RELATIVE_ERROR, State};
 use common::query::{
     AggregateQuery, Answer, Column, CountedOf, DifferencesQuery, FieldValues, Filter, Function, FunctionKind, GroupKey,
     Groups, KeyValue, Plan, Shape, SpanField,
@@ -231,6 +231,56 @@ fn groups_keep_to_the_memory_and_give_it_back() {
     let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
     assert_eq!(groups(answer(&by_id(), &view, enough.clone()).unwrap()).len(), 49);
     enough.reserve(1 << 20, "testing").unwrap();
+}
+
+#[test]
+fn quantiles_switch_to_sketches_when_exact_values_do_not_fit() {
+    const SPANS: u64 = 40_000;
+    let spans: Vec<Span> = (0..SPANS)
+        .map(|number| Span {
+            trace_id: common::ids::TraceId(u128::from(number + 1).to_be_bytes()),
+            name: format!("operation {}", number % 5).into(),
+            start: UnixNanos(NOON),
+            end: UnixNanos(NOON + 1_000_000 + number * 7_919 % 1_000_000),
+            ..Span::default()
+        })
+        .collect();
+    let spread = crate::leaf::tests::Spread {
+        heads: 0,
+        blocks: 50,
+        runs: true,
+        ..SPREAD
+    };
+    let view = view(&spans, spread);
+    let mut plan = by_id();
+    if let Shape::Aggregate(query) = &mut plan.shape {
+        query.by[0].column = Column::Field(SpanField::Name);
+    }
+    let medians = |context: QueryContext| {
+        let found = groups(answer(&plan, &view, context).unwrap());
+        let median = |group| match found.states_of(group).as_slice() {
+            [State::Quantile(quantile)] => {
+                assert_eq!(quantile.count(), SPANS / 5);
+                let name = found.key(group).next().unwrap().text().into_owned();
+                (name, quantile.text(0.5).parse().unwrap())
+            }
+            other => panic!("{other:?}"),
+        };
+        (0..found.len())
+            .map(median)
+            .collect::<std::collections::BTreeMap<String, f64>>()
+    };
+
+    // Less than the 8 bytes that each exact value takes.
+    let limited = QueryContext::new(Duration::from_secs(60), SPANS as usize * 7);
+    let exact = medians(QueryContext::unlimited());
+    let estimated = medians(limited.clone());
+    assert_eq!(estimated.len(), 5);
+    assert_ne!(estimated, exact);
+    for (name, median) in exact {
+        assert!((estimated[&name] / median - 1.0).abs() <= RELATIVE_ERROR, "{name}");
+    }
+    assert_eq!(limited.memory_used(), 0);
 }
 
 #[test]

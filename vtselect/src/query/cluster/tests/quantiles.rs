@@ -3,9 +3,11 @@
 use super::{Bench, plan, span};
 use crate::query::cluster::tests::fake::Cluster;
 use common::cluster::NodeId;
-use common::query::states::State;
+use common::contract::{QueryContext, collect};
+use common::query::states::{RELATIVE_ERROR, State};
 use common::query::{AggregateQuery, Answer, Column, Function, FunctionKind, Plan, Shape, SpanField};
 use common::time::UnixNanos;
+use std::time::Duration;
 
 fn quantile(phi: f64) -> Plan {
     plan(Shape::Aggregate(AggregateQuery {
@@ -73,6 +75,18 @@ async fn nodes_together_know_the_quantiles_of_all_values() {
             );
         }
     }
+}
+
+#[tokio::test]
+async fn exact_values_of_nodes_become_sketches_when_they_do_not_fit() {
+    let bench = bench(&[60; 150], |trace, at| 1_000_000 + MIXED(trace, at));
+    let plan = quantile(0.95);
+    // The node with the most of the 9,000 values sends at least 24,000 bytes.
+    let context = QueryContext::new(Duration::from_secs(60), 16_000);
+    let answer = collect(&bench.source, plan.clone(), context).await.unwrap();
+    let found: f64 = text(&answer, 0.95).parse().unwrap();
+    let exact: f64 = text(&bench.expected(&plan), 0.95).parse().unwrap();
+    assert!((found / exact - 1.0).abs() <= RELATIVE_ERROR, "{found} for {exact}");
 }
 
 #[tokio::test]
