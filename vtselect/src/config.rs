@@ -21,6 +21,11 @@ pub struct SelectConfig {
     #[arg(long = "search.maxLinks", default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub search_max_links: u64,
 
+    /// Maximum number of distinct span names in the result of a PromQL query. Less frequent names are combined as
+    /// span_name="(other)", and the response has a warning. 0: no limit
+    #[arg(long = "search.maxSpanNames", default_value_t = 1_000)]
+    pub search_max_span_names: usize,
+
     /// How long a query may run. After that, it is cancelled and answered with status 503
     #[arg(long = "search.maxQueryDuration", default_value = "30s", value_parser = Period::parse_seconds)]
     pub search_max_query_duration: Period,
@@ -143,6 +148,7 @@ impl Default for SelectConfig {
         Self {
             search_max_traces: 10_000,
             search_max_links: 200_000,
+            search_max_span_names: 1_000,
             search_max_query_duration: Period::from_secs(30),
             search_max_concurrent_requests: 0,
             search_max_queue_duration: Period::from_secs(10),

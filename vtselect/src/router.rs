@@ -151,7 +151,7 @@ pub fn query_apis(
 ) -> QueryApis {
     let runner = Arc::new(QueryRunner::new(config, source, pool).with_quotas(quotas));
     let streaming = StreamingQuerier::server(TempoApi::new(config, runner.clone()));
-    let prometheus = Arc::new(PrometheusApi::new(runner.clone()));
+    let prometheus = Arc::new(PrometheusApi::new(config, runner.clone()));
     QueryApis {
         http: routes(config, runner.clone(), prometheus.clone()),
         grpc: jaeger::grpc::add_to(GrpcServices::default(), JaegerApi::new(config, runner.clone())).with(streaming),

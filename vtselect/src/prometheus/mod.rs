@@ -10,6 +10,7 @@
 mod compute;
 mod error;
 mod exemplars;
+mod folding;
 mod genai;
 mod handlers;
 mod label;
@@ -30,6 +31,7 @@ mod tests;
 mod usage;
 pub(crate) mod write;
 
+use crate::SelectConfig;
 use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::get;
@@ -43,13 +45,16 @@ pub(crate) const BASE: &str = "/select/prometheus";
 pub(crate) struct PrometheusApi {
     runner: Arc<QueryRunner>,
     shared_plans: Arc<SharedPlans>,
+    /// `None`: no limit
+    max_span_names: Option<usize>,
 }
 
 impl PrometheusApi {
-    pub(crate) fn new(runner: Arc<QueryRunner>) -> Self {
+    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>) -> Self {
         Self {
             runner,
             shared_plans: Arc::default(),
+            max_span_names: Some(config.search_max_span_names).filter(|limit| *limit > 0),
         }
     }
 

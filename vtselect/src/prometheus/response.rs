@@ -16,7 +16,7 @@ pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Respon
 }
 
 /// The same with what people should know about the answer.
-pub(super) fn success_with(warnings: &[&str], partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
+pub(super) fn success_with(warnings: &[String], partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
     let mut body = b"{\"status\":\"success\",".to_vec();
     if partial {
         // vmalert reads it; others read the warning.
@@ -25,7 +25,7 @@ pub(super) fn success_with(warnings: &[&str], partial: bool, write: impl FnOnce(
     body.extend_from_slice(b"\"data\":");
     write(&mut body);
     let incomplete = partial.then(partial_warning);
-    let warnings = warnings.iter().copied().chain(incomplete.as_deref());
+    let warnings = warnings.iter().map(String::as_str).chain(incomplete.as_deref());
     let warnings: Vec<&str> = warnings.collect();
     if !warnings.is_empty() {
         body.extend_from_slice(b",\"warnings\":");

@@ -1,5 +1,6 @@
 //! Series: labels, and a value for each point in time. And how they are made of what storage answers.
 
+use super::folding::{FrequentNames, SPAN_NAME, SpanNameCounts};
 use super::label::{Labels, Origin, connection_labels, plain, tell_of_resource};
 use super::metric::{BUCKET, Family, NAME, Number};
 use super::selection::{Keep, Prepared, Scale};
@@ -62,11 +63,16 @@ const GROUPS_PER_TURN: usize = 1 << 8;
 pub(super) const SERIES_BYTES: usize = 256;
 
 impl Prepared {
-    /// The series of an answer.
+    /// The series of an answer. With `frequent`, all other span names are folded.
     ///
     /// # Errors
     /// Once the query is over, and where they need too much memory.
-    pub(super) fn series(&self, groups: &Groups, context: &QueryContext) -> Result<Vec<Series>, QueryError> {
+    pub(super) fn series(
+        &self,
+        groups: &Groups,
+        frequent: Option<&FrequentNames>,
+        context: &QueryContext,
+    ) -> Result<Vec<Series>, QueryError> {
         let mut found: BTreeMap<Labels, Values<'_>> = BTreeMap::new();
         for group in 0..groups.len() {
             if group % GROUPS_PER_TURN == 0 {
@@ -87,7 +93,11 @@ impl Prepared {
                 if !self.matches(&labels) {
                     continue;
                 }
-                let labels = self.kept(labels);
+                // After matching, because matchers refer to the real names.
+                let mut labels = self.kept(labels);
+                if let Some(frequent) = frequent {
+                    frequent.fold(&mut labels);
+                }
                 if !found.contains_key(&labels) {
                     let bytes = SERIES_BYTES + self.selection.windows.count * size_of::<(i128, Option<f64>)>();
                     context.reserve(bytes, "computing series")?;
@@ -105,6 +115,62 @@ impl Prepared {
             }
         }
         Ok(series)
+    }
+
+    /// True if the series count spans and have their names as a label.
+    pub(super) fn has_span_names(&self) -> bool {
+        let is_kept = match &self.selection.keep {
+            Keep::Own(_) => true,
+            Keep::These(wanted) => wanted.contains(SPAN_NAME),
+            Keep::AllBut(unwanted) => !unwanted.contains(SPAN_NAME),
+        };
+        is_kept && !self.selection.metric.is_of_usage() && self.span_name_position().is_some()
+    }
+
+    /// The position of the span name in the key of a group.
+    fn span_name_position(&self) -> Option<usize> {
+        let found = self.labels.iter().find(|(name, ..)| name == SPAN_NAME);
+        found.map(|(_, _, position)| *position)
+    }
+
+    /// The span name of each group, whether it matches or not. This is much cheaper than [`Self::count_span_names`].
+    pub(super) fn span_names<'g>(&self, groups: &'g Groups) -> impl Iterator<Item = &'g str> + use<'g> {
+        let position = self.span_name_position();
+        (0..groups.len()).filter_map(move |group| match groups.key(group).nth(position?)? {
+            KeyValue::Text(name) => Some(name),
+            _ => None,
+        })
+    }
+
+    /// The number of matching spans by name.
+    ///
+    /// # Errors
+    /// Once the query is over.
+    pub(super) fn count_span_names(&self, groups: &Groups) -> Result<SpanNameCounts, QueryError> {
+        let mut counts = SpanNameCounts::default();
+        for group in 0..groups.len() {
+            if group % GROUPS_PER_TURN == 0 {
+                give_way()?;
+            }
+            let Some((mut labels, part)) = self.labels_of(groups, group) else {
+                continue;
+            };
+            // A matcher on `le` chooses among the series of a group, and says nothing about its spans.
+            if self.selection.windows.holding(part).is_empty() || !self.matches_except(&labels, &[NAME, BUCKET]) {
+                continue;
+            }
+            // The last function sees every span of the group.
+            let last = self.functions.last();
+            let spans = match last.and_then(|function| Computed::of(groups, *function, group)) {
+                Some(Computed::Count(spans)) => spans,
+                Some(Computed::Times(times)) => times.count(),
+                Some(Computed::Sum(_)) | None => continue,
+            };
+            if let Some(name) = labels.remove(SPAN_NAME) {
+                counts.add(name, spans);
+            }
+        }
+        Ok(counts)
     }
 
     /// What `read` finds in the groups that match, each with the labels of its series.
@@ -194,7 +260,13 @@ impl Prepared {
     }
 
     fn matches(&self, labels: &Labels) -> bool {
-        let holds = |matcher: &Matcher| matcher.name == NAME || matcher.is_match(label(labels, &matcher.name));
+        self.matches_except(labels, &[NAME])
+    }
+
+    fn matches_except(&self, labels: &Labels, ignored: &[&str]) -> bool {
+        let holds = |matcher: &Matcher| {
+            ignored.contains(&matcher.name.as_str()) || matcher.is_match(label(labels, &matcher.name))
+        };
         let mut alternatives = self.selection.matchers.iter();
         alternatives.any(|matchers| matchers.iter().all(holds))
     }

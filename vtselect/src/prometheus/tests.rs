@@ -1,5 +1,6 @@
 //! Calls of the API as Grafana, Jaeger and vmalert make them, over spans in memory.
 mod brought;
+mod folding;
 mod requests;
 
 use crate::{SelectConfig, http_router};

@@ -83,11 +83,7 @@ fn steps(call: &Call) -> Result<Steps, ApiError> {
 }
 
 /// What the query of a call is worth, what people should know of it, and whether it leaves out what could not be reached.
-async fn answer(
-    api: Arc<PrometheusApi>,
-    call: &Call,
-    steps: Steps,
-) -> Result<(Value, Vec<&'static str>, bool), ApiError> {
+async fn answer(api: Arc<PrometheusApi>, call: &Call, steps: Steps) -> Result<(Value, Vec<String>, bool), ApiError> {
     let program = lower(&read(call.required("query")?)?, steps)?;
     let limit = call.limit()?;
     let mut session = PromqlSession::begin(&api, call).await?;
@@ -98,6 +94,8 @@ async fn answer(
     let warning = ahead(&steps).or(session.is_estimated().then_some(TOO_MANY_LINKS));
     let warnings = warning
         .into_iter()
-        .chain(session.is_of_thinned_days().then_some(ESTIMATED));
+        .chain(session.is_of_thinned_days().then_some(ESTIMATED))
+        .map(str::to_owned)
+        .chain(session.folding_warning());
     Ok((value, warnings.collect(), session.end()))
 }

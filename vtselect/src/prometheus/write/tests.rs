@@ -67,7 +67,7 @@ async fn api_of(spans: &[Span], config: &SelectConfig) -> Arc<PrometheusApi> {
     store.write(batch).await.unwrap();
     let pool = Arc::new(WorkPool::new("test", 1).unwrap());
     let runner = QueryRunner::new(config, Arc::new(store), pool);
-    Arc::new(PrometheusApi::new(runner.into()))
+    Arc::new(PrometheusApi::new(config, runner.into()))
 }
 
 const RULES: &str = r#"
