@@ -1,30 +1,34 @@
 //! `vtgen --rate SPANS --seconds N --insert URL --select URL`: see [`tests::vtgen`]. Progress goes to the standard error, a
 //! report in JSON to the standard output; the status says whether everything that was looked for is there.
 
-use clap::Parser;
+use clap::{ArgGroup, Parser};
+use common::config::Period;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use tests::load::now;
 use tests::vtgen::{Options, run, write_corpus};
+
+/// The time that a corpus covers without `--history`.
+const CORPUS_RANGE: Period = Period::from_secs(30 * 60);
 
 /// Sends traces at a given rate, and checks that a sample of them is there
 #[derive(Parser)]
 #[command(name = "vtgen")]
+#[command(group(ArgGroup::new("fixed_size").args(["history", "corpus"]).multiple(true)))]
+#[command(mut_arg("spans", |spans| spans.requires("fixed_size")))]
 struct Args {
     #[command(flatten)]
     options: Options,
-    /// Writes OTLP requests to this file instead of sending them, each behind its length as a little-endian 32-bit number
-    #[arg(long)]
+    /// Writes OTLP requests to this file instead of sending them, each behind its length as a little-endian 32-bit number. They
+    /// cover 30 minutes, or --history
+    #[arg(long, conflicts_with_all = ["rate", "seconds", "protocol"])]
     corpus: Option<PathBuf>,
-    /// How many spans go to that file
-    #[arg(long, default_value_t = 1_000_000, requires = "corpus")]
-    spans: u64,
 }
 
 fn main() -> ExitCode {
-    let Args { options, corpus, spans } = Args::parse();
+    let Args { mut options, corpus } = Args::parse();
     if let Some(path) = corpus {
-        return match write_corpus(&path, spans, options.batch, options.seed.unwrap_or_else(now)) {
+        options.history.get_or_insert(CORPUS_RANGE);
+        return match write_corpus(&path, options.requests()) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
                 eprintln!("vtgen: {}: {error}", path.display());

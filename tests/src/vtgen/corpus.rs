@@ -1,27 +1,18 @@
 //! Requests in a file, to measure the storage engine without a network.
 
-use super::traces::request;
-use crate::load::{Random, now};
+use super::traffic::Traffic;
 use prost::Message;
 use std::fs::File;
 use std::io::{BufWriter, Result, Write};
 use std::path::Path;
 
-/// The time that the spans of a file cover, in nanoseconds.
-const RANGE: u64 = 30 * 60 * 1_000_000_000;
-
-/// Writes requests of about `batch` spans to a file, each behind its length as a little-endian 32-bit number.
-pub fn write_corpus(path: &Path, spans: u64, batch: u64, seed: u64) -> Result<()> {
+/// Writes the requests to a file, each behind its length as a little-endian 32-bit number.
+pub fn write_corpus(path: &Path, traffic: Traffic) -> Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
-    let (mut random, end) = (Random::new(seed), now());
-    let mut written = 0;
-    while written < spans {
-        let left = (spans - written) as f64 / spans as f64;
-        let (request, made) = request(&mut random, batch, end - (left * RANGE as f64) as u64);
-        let bytes = request.encode_to_vec();
+    for export in traffic {
+        let bytes = export.request.encode_to_vec();
         file.write_all(&(bytes.len() as u32).to_le_bytes())?;
         file.write_all(&bytes)?;
-        written += made.iter().map(|trace| trace.spans).sum::<u64>();
     }
     file.flush()
 }
@@ -29,12 +20,26 @@ pub fn write_corpus(path: &Path, spans: u64, batch: u64, seed: u64) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::vtgen::{Schedule, TrafficOptions};
+    use common::config::Period;
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+    use std::time::Duration;
 
     #[test]
     fn a_file_has_the_requests_one_behind_the_other() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        write_corpus(file.path(), 1_000, 100, 1).unwrap();
+        let options = TrafficOptions {
+            batch: 100,
+            flush_delay: Period::from_secs(5),
+            attribute_keys: 0,
+            seed: Some(1),
+        };
+        let schedule = Schedule::History {
+            spans: 1_000,
+            length: Duration::from_secs(60),
+            end: 1 << 60,
+        };
+        write_corpus(file.path(), Traffic::new(&options, schedule)).unwrap();
         let bytes = std::fs::read(file.path()).unwrap();
         let (mut rest, mut spans) = (&bytes[..], 0);
         while let Some((length, behind)) = rest.split_first_chunk() {

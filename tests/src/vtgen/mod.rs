@@ -4,20 +4,26 @@
 mod connection;
 mod corpus;
 mod estate;
+mod exporters;
 mod jaeger;
 mod send;
 mod spans;
 mod traces;
+mod traffic;
 mod verify;
 mod zipkin;
 
 pub use connection::Protocol;
 pub use corpus::write_corpus;
+pub use exporters::Export;
+pub use traffic::{Schedule, Traffic, TrafficOptions};
 
 use clap::Args;
+use common::config::Period;
 use send::Sender;
 use serde::Serialize;
 use std::io::Write;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use verify::Verifier;
@@ -40,18 +46,42 @@ pub struct Options {
     /// How many seconds
     #[arg(long, default_value_t = 60)]
     pub seconds: u64,
+    /// Backfills --spans spans that are spread over this much time before now, such as 30d, as fast as they are accepted
+    #[arg(long, value_parser = Period::parse_seconds, conflicts_with_all = ["rate", "seconds"])]
+    pub history: Option<Period>,
+    /// How many spans --history or --corpus has
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub spans: u64,
     /// Connections that send
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub connections: u64,
-    /// Spans per request, about
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=100_000))]
-    pub batch: u64,
     /// One of so many acknowledged traces is read back
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
     pub sample: u64,
-    /// The same seed makes the same traces but for their times; by default the time
-    #[arg(long)]
-    pub seed: Option<u64>,
+    #[command(flatten)]
+    pub traffic: TrafficOptions,
+}
+
+impl Options {
+    /// The requests that these options ask for.
+    pub fn requests(&self) -> Traffic {
+        let schedule = match self.history {
+            Some(length) => Schedule::History {
+                spans: self.spans,
+                length: length.into(),
+                end: crate::load::now(),
+            },
+            None => Schedule::Live {
+                rate: self.rate,
+                length: Duration::from_secs(self.seconds),
+            },
+        };
+        let mut traffic = self.traffic.clone();
+        if traffic.flush_delay == Period::default() {
+            traffic.batch *= self.protocol.requests();
+        }
+        Traffic::new(&traffic, schedule)
+    }
 }
 
 /// What was counted.
@@ -116,13 +146,13 @@ impl Counts {
 /// Sends, checks, and writes a line each second to `progress`.
 pub fn run(options: &Options, progress: &mut impl Write) -> Report {
     let (counts, begun) = (Counts::default(), Instant::now());
-    let seed = options.seed.unwrap_or_else(crate::load::now);
+    let traffic = &Mutex::new(options.requests().sampling(options.sample));
     let (verifier, samples) = Verifier::new(&options.select, &counts);
     std::thread::scope(|scope| {
         let checking = scope.spawn(move || verifier.run());
         let senders: Vec<_> = (0..options.connections)
-            .map(|connection| Sender::new(options, connection, seed, &counts, samples.clone()))
-            .map(|sender| scope.spawn(move || sender.run(begun)))
+            .map(|connection| Sender::new(options, connection, &counts, samples.clone()))
+            .map(|sender| scope.spawn(move || sender.run(traffic)))
             .collect();
         drop(samples);
         let mut before = counts.report(begun);

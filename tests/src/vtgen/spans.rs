@@ -173,6 +173,19 @@ pub(super) fn thread_attributes(number: u64) -> [KeyValue; 2] {
     ]
 }
 
+/// Two attributes with different keys out of `keys`; fewer where there are not that many.
+pub(super) fn custom_attributes(keys: u64, random: &mut Random) -> Vec<KeyValue> {
+    if keys == 0 {
+        return Vec::new();
+    }
+    let first = random.below(keys);
+    let attribute = |offset: u64| {
+        let key = format!("app.field_{}", (first + offset) % keys);
+        text(&key, format!("value-{}", random.below(100)))
+    };
+    (0..keys.min(2)).map(attribute).collect()
+}
+
 /// Of a pod of a service.
 pub(super) fn resource_attributes(service: &Service, pod: u64) -> Vec<KeyValue> {
     let name = service.name;

@@ -1,18 +1,17 @@
 //! Traces of an estate: who calls whom, when, and what fails.
 
 use super::estate::ESTATE;
-use super::spans::{Request, exception, query_span, resource_attributes, thread_attributes};
+use super::spans::{Request, custom_attributes, exception, query_span, resource_attributes, thread_attributes};
 use crate::load::Random;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use std::collections::BTreeMap;
 
-/// How many services take part in the traces of a request.
+/// The number of services.
 pub(super) const SERVICES: u64 = ESTATE.len() as u64;
-/// Each service has so many; a request of spans has those of one pod of each.
-const PODS: u64 = 4;
+/// The number of pods of each service.
+pub(super) const PODS: u64 = 4;
 const USERS: u64 = 200_000;
 /// A service calls one of so many that it could call.
 const CALLS_ONE_OF: u64 = 3;
@@ -26,33 +25,45 @@ pub(super) struct Made {
     pub(super) spans: u64,
 }
 
-/// A request with whole traces of about `spans` spans together, which end by `now`.
-pub(super) fn request(random: &mut Random, spans: u64, now: u64) -> (ExportTraceServiceRequest, Vec<Made>) {
-    let (mut by_service, mut made) = (BTreeMap::new(), Vec::new());
-    let mut count = 0;
-    while count < spans {
+/// Spans by the index of their service in the estate.
+pub(super) type SpansByService = BTreeMap<usize, Vec<Span>>;
+
+/// Makes traces that follow from a seed.
+pub(super) struct TraceGenerator {
+    random: Random,
+    attribute_keys: u64,
+}
+
+impl TraceGenerator {
+    /// Spans get additional attributes out of `attribute_keys` keys, unless that is 0.
+    pub(super) fn new(seed: u64, attribute_keys: u64) -> Self {
+        Self {
+            random: Random::new(seed),
+            attribute_keys,
+        }
+    }
+
+    /// Adds the spans of a trace that ends at `end` to `by_service`.
+    pub(super) fn trace(&mut self, end: u64, by_service: &mut SpansByService) -> Made {
+        let random = &mut self.random;
         let mut trace = Trace {
             id: (u128::from(random.below(u64::MAX)) << 64) | u128::from(random.below(u64::MAX)) | 1,
             user: format!("user-{}", random.below(USERS)),
             random,
-            by_service: &mut by_service,
+            attribute_keys: self.attribute_keys,
+            by_service,
             spans: 0,
         };
-        trace.make(now);
-        count += trace.spans;
-        made.push(Made {
+        trace.make(end);
+        Made {
             trace: trace.id,
             spans: trace.spans,
-        });
+        }
     }
-    let resource_spans = by_service
-        .into_iter()
-        .map(|(service, spans)| of_pod(service, random.below(PODS), spans))
-        .collect();
-    (ExportTraceServiceRequest { resource_spans }, made)
 }
 
-fn of_pod(service: usize, pod: u64, spans: Vec<Span>) -> ResourceSpans {
+/// Spans with the resource and scope of a pod.
+pub(super) fn of_pod(service: usize, pod: u64, spans: Vec<Span>) -> ResourceSpans {
     let service = &ESTATE[service];
     let resource = Resource {
         attributes: resource_attributes(service, pod),
@@ -105,7 +116,8 @@ struct Trace<'r> {
     id: u128,
     user: String,
     random: &'r mut Random,
-    by_service: &'r mut BTreeMap<usize, Vec<Span>>,
+    attribute_keys: u64,
+    by_service: &'r mut SpansByService,
     spans: u64,
 }
 
@@ -167,6 +179,8 @@ impl Trace<'_> {
     fn add(&mut self, service: usize, (span_id, parent_span_id): (Vec<u8>, Vec<u8>), time: Time, mut span: Span) {
         self.spans += 1;
         span.attributes.extend(thread_attributes(self.random.below(64)));
+        span.attributes
+            .extend(custom_attributes(self.attribute_keys, self.random));
         self.by_service.entry(service).or_default().push(Span {
             trace_id: self.id.to_be_bytes().to_vec(),
             span_id,
@@ -185,14 +199,16 @@ mod tests {
 
     #[test]
     fn traces_are_whole_and_come_again_from_the_same_seed() {
-        let (request, made) = super::request(&mut Random::new(7), 3_000, 1 << 60);
-        let spans: Vec<&Span> = request
-            .resource_spans
-            .iter()
-            .flat_map(|r| &r.scope_spans[0].spans)
-            .collect();
+        let generate = || {
+            let mut generator = TraceGenerator::new(7, 0);
+            let mut by_service = SpansByService::new();
+            let made: Vec<Made> = (0..300).map(|_| generator.trace(1 << 60, &mut by_service)).collect();
+            (by_service, made)
+        };
+        let (by_service, made) = generate();
+        let spans: Vec<&Span> = by_service.values().flatten().collect();
         assert_eq!(spans.len() as u64, made.iter().map(|trace| trace.spans).sum::<u64>());
-        assert!(spans.len() >= 3_000 && made.len() > 100 && request.resource_spans.len() == ESTATE.len());
+        assert_eq!(by_service.len(), ESTATE.len());
         let by_id: HashMap<(&[u8], &[u8]), &Span> =
             spans.iter().map(|s| ((&s.trace_id[..], &s.span_id[..]), *s)).collect();
         assert_eq!(by_id.len(), spans.len());
@@ -209,6 +225,6 @@ mod tests {
             assert!(span.start_time_unix_nano <= span.end_time_unix_nano);
             assert!(within.contains(&span.start_time_unix_nano) && within.contains(&span.end_time_unix_nano));
         }
-        assert_eq!(super::request(&mut Random::new(7), 3_000, 1 << 60), (request, made));
+        assert_eq!(generate(), (by_service, made));
     }
 }

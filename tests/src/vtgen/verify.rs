@@ -3,12 +3,37 @@
 use super::Counts;
 use super::send::{add, agent};
 use super::traces::Made;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 /// How often a trace is asked for that is not whole: a node may be coming back.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// A trace that is read back once all requests with its spans are acknowledged. Each of them holds a reference.
+#[derive(Debug)]
+pub(super) struct SampledTrace {
+    made: Made,
+    is_incomplete: AtomicBool,
+}
+
+impl SampledTrace {
+    pub(super) fn new(made: Made) -> Arc<Self> {
+        Arc::new(Self {
+            made,
+            is_incomplete: AtomicBool::new(false),
+        })
+    }
+
+    /// Notes the outcome of one request. Returns the trace after its last request, if all of them were accepted.
+    pub(super) fn finish_request(self: Arc<Self>, is_accepted: bool) -> Option<Made> {
+        self.is_incomplete.fetch_or(!is_accepted, Ordering::Relaxed);
+        let trace = Arc::into_inner(self)?;
+        (!trace.is_incomplete.into_inner()).then_some(trace.made)
+    }
+}
 
 pub(super) struct Verifier<'c> {
     base: String,
@@ -60,5 +85,21 @@ impl<'c> Verifier<'c> {
         answer["data"][0]["spans"]
             .as_array()
             .map_or(0, |spans| spans.len() as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trace_is_checked_after_its_last_request_unless_one_failed() {
+        let made = Made { trace: 1, spans: 2 };
+        for (first_is_accepted, expected) in [(true, Some(made)), (false, None)] {
+            let first = SampledTrace::new(made);
+            let second = first.clone();
+            assert_eq!(first.finish_request(first_is_accepted), None);
+            assert_eq!(second.finish_request(true), expected);
+        }
     }
 }

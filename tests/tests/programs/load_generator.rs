@@ -1,7 +1,8 @@
 //! The load generator finds what is there, and finds what is missing.
 
+use common::config::Period;
 use tests::process::{self, Server};
-use tests::vtgen::{Options, Protocol, run};
+use tests::vtgen::{Options, Protocol, TrafficOptions, run};
 
 fn options(insert: &Server, select: &Server) -> Options {
     Options {
@@ -11,9 +12,15 @@ fn options(insert: &Server, select: &Server) -> Options {
         rate: 4_000,
         seconds: 2,
         connections: 2,
-        batch: 200,
+        history: None,
+        spans: 1,
         sample: 10,
-        seed: Some(3),
+        traffic: TrafficOptions {
+            batch: 200,
+            flush_delay: Period::from_secs(1),
+            attribute_keys: 0,
+            seed: Some(3),
+        },
     }
 }
 
@@ -32,14 +39,29 @@ fn nothing_is_lost_on_a_healthy_server() {
 }
 
 #[test]
+fn a_history_is_stored_with_its_times() {
+    let server = Server::new();
+    let history = Options {
+        history: Some(Period::from_secs(7_200)),
+        spans: 1_000,
+        ..options(&server, &server)
+    };
+    let report = run(&history, &mut std::io::sink());
+    assert!(report.is_good() && report.checked > 0, "{report:?}");
+    assert!((1_000..1_100).contains(&report.acknowledged), "{report:?}");
+    let (status, last_hour) = server.get("/select/logsql/query?query=_time:1h");
+    assert_eq!(status, 200);
+    assert!((400..600).contains(&last_hour.lines().count()));
+}
+
+#[test]
 fn spans_that_are_not_there_are_counted() {
     let (server, empty) = (Server::new(), Server::new());
     // Few: a trace that is not whole is asked for several times.
     let few = Options {
         rate: 100,
         seconds: 1,
-        batch: 50,
-        sample: 3,
+        sample: 5,
         ..options(&server, &empty)
     };
     let report = run(&few, &mut std::io::sink());
