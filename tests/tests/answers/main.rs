@@ -11,6 +11,7 @@ mod jaeger_conformance;
 mod jaeger_form;
 mod languages;
 mod logsql_http;
+mod split_traces;
 mod tempo_grafana;
 mod tempo_random;
 mod weights;

@@ -1,0 +1,342 @@
+//! Results do not depend on how traces arrive. One store gets all spans in one request. Another one gets the same spans as SDKs send
+//! them, so that its traces are split across blocks, partitions and the head. Every query shape must give the same result on both.
+
+use crate::engine;
+use async_trait::async_trait;
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use common::config::Period;
+use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, collect};
+use common::ids::{RequestId, SpanId, TenantId, TraceId};
+use common::query::{Answer, Column, DifferencesQuery, FieldValues, Filter, KeyValue, Order, Plan, ScanStats, Shape};
+use common::schedule::WorkPool;
+use common::span::Span;
+use common::time::{TimeRange, UnixNanos};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use parking_lot::Mutex;
+use prost::Message as _;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+use tests::contract_suite::encode;
+use tests::vtgen::{Schedule, Traffic, TrafficOptions};
+use tower::ServiceExt as _;
+use url::form_urlencoded::Serializer;
+use vtselect::{SelectConfig, http_router};
+use vtstorage::Engine;
+
+const SECOND: u64 = 1_000_000_000;
+const DAY: u64 = 86_400;
+
+/// The split store is flushed this many times. The last part of the traffic stays in its head.
+const FLUSHES: usize = 4;
+
+const TRACEQL_SEARCHES: &[&str] = &[
+    r#"{resource.service.name="cart" && duration>10ms}"#,
+    r#"{resource.service.name="gateway"} >> {resource.service.name="price"}"#,
+    r#"{kind=client} > {resource.service.name="catalogue"}"#,
+    r#"{kind=server} !> {kind=client} | count() > 2"#,
+    r#"{resource.service.name="cart"} && {resource.service.name="checkout"}"#,
+    r#"{rootName="POST /orders" && kind=consumer}"#,
+    r#"{traceDuration>1s && resource.service.name="price"}"#,
+];
+
+const TRACEQL_METRICS: &[&str] = &[
+    "{} | quantile_over_time(duration, 0.95) by (resource.service.name)",
+    "{} | rate() by (rootName)",
+    "{traceDuration>100ms} | count_over_time() by (resource.service.name)",
+    r#"{resource.service.name="checkout"} >> {kind=client} | max_over_time(duration) by (name)"#,
+    "{} | compare({duration>100ms}, 3)",
+];
+
+const PROMQL: &[&str] = &[
+    "sum by (service, http_request_method) (increase(traces_spanmetrics_calls_total[5s]))",
+    "sum by (client, server, connection_type) (increase(traces_service_graph_request_total[5s]))",
+    "histogram_quantile(0.5, sum by (le, client, server) (rate(traces_service_graph_request_client_seconds_bucket[5s])))",
+];
+
+const LOGSQL: &[&str] = &[
+    "kind:=5 | fields _time, trace_id, span_id, parent_span_id, name",
+    "* | sort by (duration desc, span_id) limit 20 | fields span_id, duration",
+    "* | stats by (name) count() spans, count_uniq(trace_id) traces, sum(duration) time",
+];
+
+/// The names of all shapes that the test must run. `Usage` is missing, because it reports bytes on disk, which do differ.
+const SHAPES: [&str; 14] = [
+    "Aggregate",
+    "Calls",
+    "Catalogue",
+    "Columns",
+    "Differences",
+    "DifferencesOf",
+    "DifferencesOverTime",
+    "Ranking",
+    "Rows",
+    "Search",
+    "ServiceGraph",
+    "SpanGroups",
+    "Summaries",
+    "TracesById",
+];
+
+/// An engine that records the shapes of its plans.
+struct RecordingSource {
+    engine: Arc<Engine>,
+    shapes: Mutex<BTreeSet<&'static str>>,
+}
+
+#[async_trait]
+impl SpanSource for RecordingSource {
+    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+        // No wildcard: a new shape needs a line here, one in `SHAPES`, and a query.
+        let name = match plan.shape {
+            Shape::Aggregate(_) => "Aggregate",
+            Shape::Calls => "Calls",
+            Shape::Catalogue(_) => "Catalogue",
+            Shape::Columns => "Columns",
+            Shape::Differences(_) => "Differences",
+            Shape::DifferencesOf(..) => "DifferencesOf",
+            Shape::DifferencesOverTime(..) => "DifferencesOverTime",
+            Shape::Ranking { .. } => "Ranking",
+            Shape::Rows(_) => "Rows",
+            Shape::Search { .. } => "Search",
+            Shape::ServiceGraph(_) => "ServiceGraph",
+            Shape::SpanGroups(_) => "SpanGroups",
+            Shape::Summaries(_) => "Summaries",
+            Shape::TracesById(_) => "TracesById",
+            Shape::Usage(_) => "Usage",
+        };
+        self.shapes.lock().insert(name);
+        self.engine.query(plan, context).await
+    }
+}
+
+struct TestStore {
+    source: Arc<RecordingSource>,
+    router: Router,
+    _directory: tempfile::TempDir,
+}
+
+impl TestStore {
+    fn open() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let source = Arc::new(RecordingSource {
+            engine: engine(directory.path(), &["--retentionPeriod=30d"]),
+            shapes: Mutex::default(),
+        });
+        let pool = Arc::new(WorkPool::new("split", 1).unwrap());
+        Self {
+            router: http_router(&SelectConfig::default(), source.clone(), pool, None),
+            source,
+            _directory: directory,
+        }
+    }
+
+    async fn write(&self, tenant: TenantId, otlp: bytes::Bytes) {
+        let batch = BatchWrite {
+            tenant,
+            request_id: RequestId::of(tenant, &otlp),
+            otlp,
+        };
+        self.source.engine.write(batch).await.unwrap();
+    }
+
+    async fn flush(&self) {
+        self.source.engine.force_flush().await.unwrap();
+    }
+
+    /// The engine merges a new block with the most recent ones if they share traces. Blocks of another tenant in other partitions
+    /// take that place, so the traces stay split however fast the merge thread runs.
+    async fn flush_unrelated_blocks(&self, midnight: u64, round: u8) {
+        let span = |days_ago: u8| {
+            let start = UnixNanos((midnight - u64::from(days_ago) * DAY) * SECOND);
+            Span {
+                trace_id: TraceId([round * 8 + days_ago; 16]),
+                span_id: SpanId([1; 8]),
+                start,
+                end: start,
+                ..Span::default()
+            }
+        };
+        let spans: Vec<Span> = (2..6).map(span).collect();
+        self.write(TenantId(1), encode(&spans)).await;
+        self.flush().await;
+    }
+
+    /// The JSON values of a response: one, or one per line.
+    async fn get(&self, url: &str) -> Value {
+        let request = Request::get(url).body(Body::empty()).unwrap();
+        let response = self.router.clone().oneshot(request).await.unwrap();
+        let status = response.status();
+        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        assert_eq!(status, 200, "{url}: {body:?}");
+        let values = serde_json::Deserializer::from_slice(&body).into_iter::<Value>();
+        let mut values = Value::Array(values.map(Result::unwrap).collect());
+        normalize(&mut values);
+        values
+    }
+
+    /// The result of a plan without its statistics, and these.
+    async fn run(&self, plan: &Plan) -> (Answer, ScanStats) {
+        let mut answer = collect(&*self.source, plan.clone(), QueryContext::unlimited())
+            .await
+            .unwrap();
+        let stats = match &mut answer {
+            Answer::Traces { stats, .. } | Answer::Calls { stats, .. } | Answer::Groups { stats, .. } => {
+                std::mem::take(stats)
+            }
+            other => panic!("{other:?}"),
+        };
+        (answer, stats)
+    }
+}
+
+/// Removes what may differ: scan statistics, the choice of exemplars, and the order of attributes and series.
+fn normalize(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.remove("metrics");
+            fields.remove("exemplars");
+            fields.values_mut().for_each(normalize);
+        }
+        Value::Array(items) => {
+            items.iter_mut().for_each(normalize);
+            if items.iter().all(Value::is_object) {
+                items.sort_by_cached_key(Value::to_string);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Requests to the query APIs over a range in seconds.
+fn urls(range: &Range<u64>) -> Vec<String> {
+    let url = |path: &str, params: &[(&str, &str)]| {
+        let params = Serializer::new(String::new()).extend_pairs(params).finish();
+        format!("/select/{path}?start={}&end={}&{params}", range.start, range.end)
+    };
+    let mut urls = vec![
+        url("tempo/api/v2/search/tags", &[]),
+        url("tempo/api/v2/search/tag/span.http.route/values", &[]),
+        url("logsql/field_names", &[("query", "kind:=2")]),
+        url(
+            "logsql/differences",
+            &[("query", "*"), ("selection", "duration:>100ms")],
+        ),
+        format!(
+            "/select/jaeger/api/traces?service=checkout&limit=5&start={}000000&end={}000000",
+            range.start, range.end
+        ),
+    ];
+    let search = |query: &&str| url("tempo/api/search", &[("q", query), ("limit", "20")]);
+    let metrics = |query: &&str| url("tempo/api/metrics/query_range", &[("q", query), ("step", "5s")]);
+    let promql = |query: &&str| url("prometheus/api/v1/query_range", &[("query", query), ("step", "5s")]);
+    let logsql = |query: &&str| url("logsql/query", &[("query", query)]);
+    urls.extend(TRACEQL_SEARCHES.iter().map(search));
+    urls.extend(TRACEQL_METRICS.iter().map(metrics));
+    urls.extend(PROMQL.iter().map(promql));
+    urls.extend(LOGSQL.iter().map(logsql));
+    urls
+}
+
+/// The shapes that no request above is sure to use.
+fn plans(range: &Range<u64>) -> [Plan; 3] {
+    let field = FieldValues {
+        column: Column::service(),
+        values: vec![KeyValue::Text("cart").to_bytes()],
+    };
+    let shapes = [
+        Shape::DifferencesOf(DifferencesQuery::new(Filter::without_parent()), vec![field]),
+        Shape::Calls,
+        Shape::Ranking {
+            limit: 20,
+            order: Order::Slowest,
+        },
+    ];
+    shapes.map(|shape| Plan {
+        tenant: TenantId::default(),
+        range: TimeRange::new(UnixNanos(range.start * SECOND), UnixNanos(range.end * SECOND)),
+        filter: Filter::All,
+        shape,
+    })
+}
+
+/// 30 seconds of traffic around midnight.
+fn traffic(midnight: u64) -> Vec<ExportTraceServiceRequest> {
+    let options = TrafficOptions {
+        batch: 500,
+        flush_delay: Period::from_secs(5),
+        attribute_keys: 0,
+        seed: Some(1),
+    };
+    let schedule = Schedule::History {
+        spans: 2_000,
+        length: Duration::from_secs(30),
+        end: (midnight + 15) * SECOND,
+    };
+    Traffic::new(&options, schedule).map(|export| export.request).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
+    let midnight = (tests::load::now() / SECOND / DAY - 1) * DAY;
+    let requests = traffic(midnight);
+
+    let whole = TestStore::open();
+    // Concatenated protobuf messages are one message with all of their resources.
+    let all: Vec<u8> = requests.iter().flat_map(|request| request.encode_to_vec()).collect();
+    whole.write(TenantId::default(), all.into()).await;
+    whole.flush().await;
+
+    let split = TestStore::open();
+    for (round, requests) in (0..).zip(requests.chunks(requests.len().div_ceil(FLUSHES + 1))) {
+        for request in requests {
+            split.write(TenantId::default(), request.encode_to_vec().into()).await;
+        }
+        if usize::from(round) < FLUSHES {
+            split.flush().await;
+            split.flush_unrelated_blocks(midnight, round).await;
+        }
+    }
+
+    // The second range cuts through blocks, and leaves parts of its traces in blocks outside of it.
+    let ranges = [midnight - 20..midnight + 20, midnight - 5..midnight + 5];
+    let trace = &requests[requests.len() / 2].resource_spans[0].scope_spans[0].spans[0].trace_id;
+    let trace = TraceId(trace.as_slice().try_into().unwrap());
+    let mut all_urls: Vec<String> = ranges.iter().flat_map(urls).collect();
+    all_urls.push(format!("/select/jaeger/api/traces/{trace}"));
+    all_urls.push("/select/jaeger/api/services".to_owned());
+    let all_plans: Vec<Plan> = ranges.iter().flat_map(plans).collect();
+
+    let mut responses = Vec::new();
+    for url in &all_urls {
+        let response = whole.get(url).await;
+        let is_empty = response == json!([]) || response[0]["traces"] == json!([]);
+        assert!(!is_empty, "{url} must find something");
+        responses.push(response);
+    }
+    let compare = async |layout: &str| {
+        for (url, expected) in all_urls.iter().zip(&responses) {
+            assert_eq!(&split.get(url).await, expected, "{layout}: {url}");
+        }
+        for plan in &all_plans {
+            assert_eq!(split.run(plan).await.0, whole.run(plan).await.0, "{layout}: {plan:?}");
+        }
+    };
+
+    compare("split").await;
+    assert_eq!(*split.source.shapes.lock(), SHAPES.into());
+    let blocks = split.run(&all_plans[0]).await.1.blocks_scanned;
+    assert!(
+        blocks >= FLUSHES as u64,
+        "the traces are no longer split: {blocks} blocks"
+    );
+
+    // What the first round cached must not outlive the blocks that it was computed from.
+    split.flush().await;
+    split.source.engine.force_merge().await.unwrap();
+    compare("merged").await;
+}
