@@ -2,15 +2,16 @@
 # Loads spans into a cluster on this machine (storage nodes, one insert node, one select node) and prints CPU per span by role,
 # memory, disk, and the latency of queries through the select node.
 #
-#   [NODES=3] [RF=2] [LOAD=20] [RUNS=15] scripts/bench-cluster.sh
+#   [NODES=3] [RF=2] [SPANS=5000000] [RATE=11600] [RUNS=15] [RATIOS=1] scripts/bench-cluster.sh [VTGEN FLAG…]
 #
-# NODES=0 measures `vtsingle` instead. LOAD is how many seconds spans are sent, as fast as they are taken. The programs, the load
-# generator `vtgen` among them, are those of `make build`. KEEP=1 leaves the data.
+# NODES=0 measures `vtsingle` instead. The spans have the timestamps and batches of SDKs that together record RATE spans per second,
+# but they are sent as fast as they are accepted. Arguments go to `vtgen`, such as --flush-delay=45s. RUNS=0 skips the queries, and
+# RATIOS=1 adds those of bench-queries.py. The binaries are those of `make build`. KEEP=1 leaves the data.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 . scripts/nodes.sh
-nodes=${NODES:-3} rf=${RF:-2} runs=${RUNS:-15}
+nodes=${NODES:-3} rf=${RF:-2} runs=${RUNS:-15} wanted=${SPANS:-5000000} rate=${RATE:-11600}
 programs=(vtgen vtstorage vtinsert vtselect)
 [ "$nodes" != 0 ] || programs=(vtgen vtsingle)
 need_programs "${programs[@]}"
@@ -98,11 +99,31 @@ queries() {
   latency 'distinct users' "$logsql/query$until" "query=* | stats count_uniq($user_of)"
   latency 'slowest 20' "$logsql/query$until" 'query=duration:>500ms | sort by (duration desc) limit 20 | fields trace_id, name, duration'
   latency 'spans with a rare value' "$logsql/query$until" "query=$user_of:=\"$user\""
+
+  # The range covers all spans. The first request fills the caches that later ones use.
+  local graph="query=sum by (client, server) (rate(traces_service_graph_request_total[$((history + 3600))s]))"
+  latency 'service graph, first time' /select/prometheus/api/v1/query "$graph"
+  latency 'service graph, repeated' "/select/prometheus/api/v1/query$again" "$graph"
+  latency 'tag names' "/select/tempo/api/v2/search/tags$until" "start=$((now - history - 3600))"
 }
 
-"$bin/vtgen" --insert "http://$to" --select "http://$from" --rate 0 --seconds "${LOAD:-20}" --batch 1000 --sample 10000 >"$dir/report.json"
+# wait_for_merges ADDR: split traces cause merges, which belong to the cost of ingestion.
+wait_for_merges() {
+  local merges
+  for _ in $(seq 3000); do
+    merges=$(curl -fsS "http://$1/metrics" | awk '/^vt_(active|pending)_merges/ { all += $NF } END { print all + 0 }')
+    [ "$merges" != 0 ] || return 0
+    sleep 0.2
+  done
+  fail "$1 is still merging"
+}
+
+history=$(((wanted + rate - 1) / rate))
+"$bin/vtgen" --insert "http://$to" --select "http://$from" --history "$history" --spans "$wanted" --sample 10000 "$@" \
+  >"$dir/report.json" 2>"$dir/load.log" || fail 'the load failed'
 spans=$(sed -n 's/.*"acknowledged":\([0-9]*\).*/\1/p' "$dir/report.json")
 for addr in "${storage[@]}"; do curl -fsS -X POST "http://$addr/internal/force_flush" >/dev/null; done
+for addr in "${storage[@]}"; do wait_for_merges "$addr"; done
 say "$spans spans"
 cpu_per_span
 for role in "${roles[@]}"; do
@@ -113,5 +134,10 @@ done
 # Without the log, and without what is kept free for a full disk.
 du -sb --exclude='*.log' --exclude=reserve "$dir/data" | awk -v spans="$spans" '{ printf "%-8s %6.1f bytes per span\n", "disk", $1 / spans }'
 
+[ "$runs" != 0 ] || exit 0
 say "Queries, median of $runs"
 queries
+if [ -n "${RATIOS:-}" ]; then
+  say 'Ratios'
+  scripts/bench-queries.py "http://$from" --rounds "$runs"
+fi
