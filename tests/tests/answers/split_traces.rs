@@ -9,7 +9,10 @@ use axum::http::Request;
 use common::config::Period;
 use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, collect};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::query::{Answer, Column, DifferencesQuery, FieldValues, Filter, KeyValue, Order, Plan, ScanStats, Shape};
+use common::query::{
+    AggregateQuery, Answer, Column, DifferencesQuery, FieldValues, Filter, GroupKey, KeyValue, Order, Plan, ScanStats,
+    Shape,
+};
 use common::schedule::WorkPool;
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -38,10 +41,11 @@ const TRACEQL_SEARCHES: &[&str] = &[
     r#"{resource.service.name="cart" && duration>10ms}"#,
     r#"{resource.service.name="gateway"} >> {resource.service.name="price"}"#,
     r#"{kind=client} > {resource.service.name="catalogue"}"#,
-    r#"{kind=server} !> {kind=client} | count() > 2"#,
+    "{kind=client} !> {kind=server}",
+    "{kind=server} | count() > 3",
     r#"{resource.service.name="cart"} && {resource.service.name="checkout"}"#,
-    r#"{rootName="POST /orders" && kind=consumer}"#,
-    r#"{traceDuration>1s && resource.service.name="price"}"#,
+    r#"{rootName="POST /orders" && kind=client}"#,
+    r#"{traceDuration>100ms && resource.service.name="price"}"#,
 ];
 
 const TRACEQL_METRICS: &[&str] = &[
@@ -179,6 +183,24 @@ impl TestStore {
         values
     }
 
+    /// The number of blocks with spans of the default tenant.
+    async fn blocks(&self) -> u64 {
+        let service = GroupKey {
+            column: Column::service(),
+            bucket: None,
+        };
+        let plan = Plan {
+            tenant: TenantId::default(),
+            range: TimeRange::ALL,
+            filter: Filter::All,
+            shape: Shape::Aggregate(AggregateQuery {
+                by: vec![service],
+                functions: Vec::new(),
+            }),
+        };
+        self.run(&plan).await.1.blocks_scanned
+    }
+
     /// The result of a plan without its statistics, and these.
     async fn run(&self, plan: &Plan) -> (Answer, ScanStats) {
         let mut answer = collect(&*self.source, plan.clone(), QueryContext::unlimited())
@@ -219,8 +241,6 @@ fn urls(range: &Range<u64>) -> Vec<String> {
         format!("/select/{path}?start={}&end={}&{params}", range.start, range.end)
     };
     let mut urls = vec![
-        url("tempo/api/v2/search/tags", &[]),
-        url("tempo/api/v2/search/tag/span.http.route/values", &[]),
         url("logsql/field_names", &[("query", "kind:=2")]),
         url(
             "logsql/differences",
@@ -309,6 +329,11 @@ async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
     let mut all_urls: Vec<String> = ranges.iter().flat_map(urls).collect();
     all_urls.push(format!("/select/jaeger/api/traces/{trace}"));
     all_urls.push("/select/jaeger/api/services".to_owned());
+    // Suggestions need not be exact at the edges of a range, so they are compared over all spans only.
+    let Range { start, end } = ranges[0];
+    for path in ["tags", "tag/span.http.route/values"] {
+        all_urls.push(format!("/select/tempo/api/v2/search/{path}?start={start}&end={end}"));
+    }
     let all_plans: Vec<Plan> = ranges.iter().flat_map(plans).collect();
 
     let mut responses = Vec::new();
@@ -329,7 +354,7 @@ async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
 
     compare("split").await;
     assert_eq!(*split.source.shapes.lock(), SHAPES.into());
-    let blocks = split.run(&all_plans[0]).await.1.blocks_scanned;
+    let blocks = split.blocks().await;
     assert!(
         blocks >= FLUSHES as u64,
         "the traces are no longer split: {blocks} blocks"
