@@ -17,6 +17,7 @@ use crate::engine::batch::{DecodeLimits, OriginCache, SpanBatch};
 use crate::engine::block::BlockOptions;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::arrivals::Arrivals;
+use crate::engine::store::control::commit_queue::{CommitQueue, QueuedWrite};
 use crate::engine::store::control::counters::Counters;
 use crate::engine::store::control::damages::Damages;
 use crate::engine::store::control::day::StoreDay;
@@ -85,6 +86,7 @@ pub(crate) struct StoreInner {
     pub(crate) syncer: Syncer,
     /// Decoding and logging messages, as many at a time as there are CPUs
     pub(crate) ingest: Arc<Semaphore>,
+    pub(crate) commit_queue: CommitQueue<QueuedWrite>,
     pub(crate) flushes: FlushControl,
     pub(crate) merges: MergeControl,
     pub(crate) maintenance: Signal,
@@ -171,6 +173,7 @@ impl StoreInner {
             resources: Arc::default(),
             syncer: Syncer::default(),
             ingest: Arc::new(Semaphore::new(cpus)),
+            commit_queue: CommitQueue::default(),
             flushes: FlushControl::new(found.flushed),
             merges: MergeControl::default(),
             maintenance: Signal::default(),

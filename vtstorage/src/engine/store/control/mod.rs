@@ -8,6 +8,7 @@
 
 pub(super) mod arrivals;
 pub(crate) mod background;
+pub(super) mod commit_queue;
 pub(super) mod counters;
 pub(super) mod damages;
 pub(super) mod day;

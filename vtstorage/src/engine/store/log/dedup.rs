@@ -138,7 +138,7 @@ impl RequestDedup {
     }
 
     /// The bucket that a request accepted now belongs to.
-    fn bucket(&self, now: UnixNanos) -> u64 {
+    pub(crate) fn bucket(&self, now: UnixNanos) -> u64 {
         let mut state = self.state.lock();
         let last = state.buckets.back().map(|bucket| (bucket.start, bucket.weight));
         match last {
@@ -255,11 +255,6 @@ impl Ticket {
         self.epoch
     }
 
-    /// The bucket to store the requests in.
-    pub(crate) fn bucket(&self, now: UnixNanos) -> u64 {
-        self.dedup.bucket(now)
-    }
-
     /// The requests are durable: from now on they are known in `bucket`.
     pub(crate) fn accept(self, bucket: u64) {
         let mut state = self.dedup.state.lock();
@@ -292,7 +287,7 @@ mod tests {
             Claim::Seen => false,
             Claim::Busy(_) => panic!("nobody stores it"),
             Claim::Mine(ticket) => {
-                let bucket = ticket.bucket(now);
+                let bucket = seen.bucket(now);
                 ticket.accept(bucket);
                 true
             }
@@ -356,7 +351,7 @@ mod tests {
         let Claim::Busy(mut over) = seen.claim(RequestId(1)) else {
             panic!("being stored")
         };
-        let bucket = again.bucket(minute(0));
+        let bucket = seen.bucket(minute(0));
         again.accept(bucket);
         over.changed().await.unwrap_err();
         assert!(matches!(seen.claim(RequestId(1)), Claim::Seen));
@@ -399,13 +394,13 @@ mod tests {
             Claim::Busy(_)
         ));
         assert!(matches!(seen.claim(RequestId(1)), Claim::Busy(_)));
-        let bucket = first.bucket(minute(0));
+        let bucket = seen.bucket(minute(0));
         first.accept(bucket);
         drop(second);
         // In another bucket.
         let (third, slots) = granted(claim_parts(&seen, &[part(1, &[2, 3]), part(2, &[1])]));
         assert_eq!(slots, [some(&[3]), some(&[])]);
-        let bucket = third.bucket(minute(20));
+        let bucket = seen.bucket(minute(20));
         third.accept(bucket);
         assert!(matches!(
             claim_parts(&seen, &[part(1, &[1, 2, 3]), part(2, &[1])]),
@@ -419,7 +414,7 @@ mod tests {
         let seen = Arc::new(RequestDedup::new(70));
         let (ticket, slots) = granted(claim_parts(&seen, &[part(1, &[1, 2]), part(1, &[2, 3])]));
         assert_eq!(slots, [some(&[1, 2]), some(&[3])]);
-        let bucket = ticket.bucket(minute(0));
+        let bucket = seen.bucket(minute(0));
         ticket.accept(bucket);
         assert!(matches!(claim_parts(&seen, &[part(1, &[1, 2, 3])]), Claim::Seen));
     }

@@ -6,6 +6,7 @@ mod crash;
 mod erasure;
 mod events;
 mod full_disk;
+mod group_commit;
 mod limits;
 mod logs;
 mod long_texts;

@@ -1,6 +1,7 @@
 //! Taking a batch: refuse, wait for room, decode, log, make visible, acknowledge. Nothing that cannot be decoded enters
 //! the log.
 
+use super::group_commit::MAX_GROUPED_BYTES;
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
@@ -33,12 +34,13 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const RETRY_READ_ONLY: Duration = Duration::from_secs(30);
 
 /// The epoch of what is written to a node that is alone.
-const EPOCH: Epoch = Epoch(0);
+pub(super) const EPOCH: Epoch = Epoch(0);
 
 /// What an entry of a write batch takes beside its key and value at most, and the batch's own head.
 const ENTRY: usize = 32;
 
 /// A batch in the log.
+#[derive(Clone, Copy)]
 pub(super) struct Logged {
     /// Where its request id is
     pub(super) bucket: u64,
@@ -73,7 +75,11 @@ impl StoreInner {
                 Claim::Mine(ticket) => break ticket,
             }
         };
-        let permit = self.admit().await?;
+        if batch.otlp.len() <= MAX_GROUPED_BYTES {
+            return self.write_in_group(batch, ticket).await;
+        }
+        let permit = self.acquire_cpu().await?;
+        self.wait_for_room().await?;
         let inner = self.clone();
         // Goes on when the client goes away: a stored batch must not be left behind whose id is not known.
         let logged = tokio::task::spawn_blocking(move || {
@@ -132,11 +138,10 @@ impl StoreInner {
         }
     }
 
-    /// Waits for a CPU and for room in memory.
-    async fn admit(&self) -> Result<OwnedSemaphorePermit, WriteError> {
+    /// Waits for a CPU to decode and log on.
+    pub(super) async fn acquire_cpu(&self) -> Result<OwnedSemaphorePermit, WriteError> {
         let permit = tokio::time::timeout(PATIENCE, self.ingest.clone().acquire_owned());
         let permit = permit.await.map_err(|_| self.overloaded())?;
-        self.wait_for_room().await?;
         Ok(permit.map_err(|_| StorageError::Closed)?)
     }
 
@@ -152,29 +157,37 @@ impl StoreInner {
     }
 
     /// Decodes and logs a batch and makes it visible. `None` for a batch without spans.
-    fn log(&self, batch: &BatchWrite, ticket: &Ticket) -> Result<Option<Logged>, WriteError> {
+    pub(super) fn log(&self, batch: &BatchWrite, ticket: &Ticket) -> Result<Option<Logged>, WriteError> {
         let decoded = self.decode(batch.tenant, EPOCH, &batch.otlp);
         let decoded = HeadBatch::new(decoded.map_err(|e| WriteError::Invalid(e.to_string()))?);
+        self.log_decoded(decoded, batch.request_id, std::slice::from_ref(ticket))
+    }
+
+    /// Logs the spans of one or more requests as one record, and makes them visible. `request` is the first of them.
+    pub(super) fn log_decoded(
+        &self,
+        decoded: HeadBatch,
+        request: RequestId,
+        tickets: &[Ticket],
+    ) -> Result<Option<Logged>, WriteError> {
         if decoded.batch.rows.is_empty() {
             return Ok(None);
         }
-        if !self
-            .window_for(batch.tenant)
-            .takes(decoded.min_start, decoded.max_start)
-        {
+        let tenant = decoded.batch.tenant;
+        if !self.window_for(tenant).takes(decoded.min_start, decoded.max_start) {
             return Err(WriteError::Invalid(
                 "a span starts outside of the retention window".into(),
             ));
         }
         let now = (self.environment.now)();
         let header = WalHeader {
-            tenant: batch.tenant,
+            tenant,
             epoch: EPOCH,
-            request: batch.request_id,
+            request,
             received: now,
         };
         let record = self.packer.pack(&header, &decoded.batch)?;
-        Ok(self.log_record(decoded, &record, now, ticket, Sameness::WithParts)?)
+        Ok(self.log_record(decoded, &record, now, tickets, Sameness::WithParts)?)
     }
 
     /// Logs a batch, as this record, and makes it visible: without what is erased or of closed days. `None` where nothing else is in it.
@@ -183,7 +196,7 @@ impl StoreInner {
         batch: HeadBatch,
         record: &[u8],
         now: UnixNanos,
-        ticket: &Ticket,
+        tickets: &[Ticket],
         sameness: Sameness,
     ) -> Result<Option<Logged>, StorageError> {
         // Held until the batch is in a head: see `Erasures::doors`.
@@ -199,7 +212,7 @@ impl StoreInner {
         let (batch, record) = match spans.or(sifted) {
             None => (batch, Cow::Borrowed(record)),
             // A request with nothing but events is not noted on the disk: they may come any number of times.
-            Some(rest) if rest.rows.is_empty() => return Ok(had_events.then(|| logged(ticket.bucket(now)))),
+            Some(rest) if rest.rows.is_empty() => return Ok(had_events.then(|| logged(self.dedup.bucket(now)))),
             // The record has all that came.
             Some(rest) => {
                 let record = self.pack_own(&rest, now)?;
@@ -207,8 +220,8 @@ impl StoreInner {
             }
         };
         self.hit(Failpoint::BeforeWal)?;
-        let bucket = ticket.bucket(now);
-        let log = |sequence| self.put(sequence, &record, bucket, ticket);
+        let bucket = self.dedup.bucket(now);
+        let log = |sequence| self.put(sequence, &record, bucket, tickets);
         let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), &doors, now);
         let arrived = batch.batch.clone();
         let appended = self.heads.append(batch, record.len() as u64, log, settle)?;
@@ -265,13 +278,14 @@ impl StoreInner {
     }
 
     /// Writes a record to the log, and its requests as seen.
-    fn put(&self, sequence: u64, record: &[u8], bucket: u64, ticket: &Ticket) -> Result<(), StorageError> {
-        let granted = ticket.grants().iter().filter(|(_, slots)| !slots.is_empty());
-        let requests = granted.map(|(id, slots)| {
-            let key = keys::request(bucket, *id, ticket.epoch(), slots.first());
-            (key, slots.to_bytes())
-        });
-        let requests: Vec<_> = requests.collect();
+    fn put(&self, sequence: u64, record: &[u8], bucket: u64, tickets: &[Ticket]) -> Result<(), StorageError> {
+        let mut requests = Vec::with_capacity(tickets.len());
+        for ticket in tickets {
+            for (id, slots) in ticket.grants().iter().filter(|(_, slots)| !slots.is_empty()) {
+                let key = keys::request(bucket, *id, ticket.epoch(), slots.first());
+                requests.push((key, slots.to_bytes()));
+            }
+        }
         let length = |(key, slots): &(Vec<u8>, Vec<u8>)| key.len() + slots.len() + ENTRY;
         let room = record.len() + ENTRY + requests.iter().map(length).sum::<usize>();
         let mut batch = WriteBatch::with_capacity_bytes(room);

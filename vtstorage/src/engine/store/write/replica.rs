@@ -103,7 +103,8 @@ impl StoreInner {
         }
         self.check_age(&taken.batch, now)?;
         self.activate_epoch_groups()?;
-        Ok(self.log_record(taken.batch, &taken.record, now, ticket, sameness)?)
+        let tickets = std::slice::from_ref(ticket);
+        Ok(self.log_record(taken.batch, &taken.record, now, tickets, sameness)?)
     }
 
     fn unpacked<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {

@@ -1,0 +1,141 @@
+//! Group commit of small requests. A thread switch, a decoder, a compression frame and a write to RocksDB cost the same for five
+//! spans as for a thousand, so concurrent small requests of a tenant share them: they become one batch and one WAL record.
+//!
+//! The record and the ids of all its requests are written atomically, and no request is acknowledged before that. A crash therefore
+//! leaves each request either stored and known as a duplicate, or absent, as it does without a group.
+
+use super::append::{EPOCH, Logged};
+use crate::engine::error::StorageError;
+use crate::engine::store::control::commit_queue::QueuedWrite;
+use crate::engine::store::inner::StoreInner;
+use crate::engine::store::log::dedup::Ticket;
+use crate::engine::store::memory::view::HeadBatch;
+use crate::engine::store::setup::config::WalSync;
+use common::contract::{BatchWrite, WriteError};
+use common::otlp::view::resource_spans;
+use common::span::carried::CARRIER;
+use common::time::UnixNanos;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// Requests up to this size are committed in groups. That is about 30 spans.
+pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
+
+/// The result of logging a request: `None` if there was nothing to store.
+type LogResult = Result<Option<Logged>, WriteError>;
+
+impl StoreInner {
+    /// Stores a small request together with those that arrive at about the same time.
+    pub(super) async fn write_in_group(self: &Arc<Self>, batch: BatchWrite, ticket: Ticket) -> Result<(), WriteError> {
+        // Before it is queued: requests of clients that give up must not pile up while the heads are full.
+        self.wait_for_room().await?;
+        let (response, result) = oneshot::channel();
+        let write = QueuedWrite {
+            batch,
+            ticket,
+            response,
+        };
+        if self.commit_queue.push(write) {
+            // A task of its own: the other requests of the group must not depend on this client staying connected.
+            tokio::spawn(self.clone().commit_group());
+        }
+        result.await.map_err(|_| StorageError::Closed)?
+    }
+
+    async fn commit_group(self: Arc<Self>) {
+        let mut group = self.commit_queue.close_group().await;
+        // Stable, so that the requests of a tenant stay in their order of arrival.
+        group.sort_by_key(|write| write.batch.tenant);
+        let size = group.len();
+        let (requests, responses): (Vec<_>, Vec<_>) = group
+            .into_iter()
+            .map(|write| ((write.batch, write.ticket), write.response))
+            .unzip();
+        let results = self.store_group(requests).await;
+        let results = results.unwrap_or_else(|error| vec![Err(error); size]);
+        self.commit_queue.finish_group(size);
+        // A caller that has its response may close the store and expect the directory to be unlocked.
+        drop(self);
+        for (response, result) in responses.into_iter().zip(results) {
+            // The client may be gone.
+            let _ = response.send(result);
+        }
+    }
+
+    /// Returns a result for each request, or one error for all of them.
+    async fn store_group(
+        self: &Arc<Self>,
+        requests: Vec<(BatchWrite, Ticket)>,
+    ) -> Result<Vec<Result<(), WriteError>>, WriteError> {
+        let permit = self.acquire_cpu().await?;
+        // The store may have been shut down while the group was open.
+        self.accepting()?;
+        let (batches, tickets): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
+        let inner = self.clone();
+        let work = tokio::task::spawn_blocking(move || {
+            let logged = inner.log_group(&batches, &tickets);
+            drop(permit);
+            (logged, tickets)
+        });
+        let (logged, tickets) = work.await.map_err(|e| WriteError::Storage(e.to_string()))?;
+        let mut results = Vec::with_capacity(tickets.len());
+        for (logged, ticket) in logged.into_iter().zip(tickets) {
+            results.push(self.acknowledge(logged, ticket).await);
+        }
+        Ok(results)
+    }
+
+    /// Remembers a logged request as stored, once it is as durable as configured. One fsync covers the whole group.
+    async fn acknowledge(&self, logged: LogResult, ticket: Ticket) -> Result<(), WriteError> {
+        let Some(logged) = logged? else { return Ok(()) };
+        if self.config.storage_wal_sync == WalSync::Always {
+            self.syncer.synced(logged.ticket).await?;
+        }
+        ticket.accept(logged.bucket);
+        Ok(())
+    }
+
+    /// Logs requests that are sorted by tenant, in one record per tenant where possible. Returns a result for each.
+    fn log_group(&self, batches: &[BatchWrite], mut tickets: &[Ticket]) -> Vec<LogResult> {
+        let mut results = Vec::with_capacity(batches.len());
+        for batches in batches.chunk_by(|a, b| a.tenant == b.tenant) {
+            let (own_tickets, rest) = tickets.split_at(batches.len());
+            tickets = rest;
+            if let Some((first, combined)) = batches.first().zip(self.combine(batches)) {
+                let result = self.log_decoded(combined, first.request_id, own_tickets);
+                results.extend(std::iter::repeat_n(result, batches.len()));
+            } else {
+                let requests = batches.iter().zip(own_tickets);
+                results.extend(requests.map(|(batch, ticket)| self.log(batch, ticket)));
+            }
+        }
+        results
+    }
+
+    /// Decodes several requests of one tenant as one batch. Returns `None` if they have to be logged one by one, because they might
+    /// not all have the same outcome: one is invalid, is rejected, or has spans that are not stored as they are.
+    fn combine(&self, batches: &[BatchWrite]) -> Option<HeadBatch> {
+        let [first, _, ..] = batches else { return None };
+        let messages: Vec<&[u8]> = batches.iter().map(|batch| &*batch.otlp).collect();
+        if !messages.iter().all(|message| is_complete(message)) {
+            return None;
+        }
+        // Concatenated protobuf messages are one message with the repeated fields of all.
+        let combined = HeadBatch::new(self.decode(first.tenant, EPOCH, messages.concat()).ok()?);
+        let in_window = self
+            .window_for(first.tenant)
+            .takes(combined.min_start, combined.max_start);
+        let closed_before = self.editions.get().keeping.closed_at(EPOCH);
+        let tombstones = self.erasures.doors.read();
+        let mut rows = combined.batch.rows.iter();
+        let is_plain = in_window
+            && UnixNanos(combined.min_start).day() >= closed_before
+            && rows.all(|row| row.kind != CARRIER.0 && !tombstones.may_name(row.hash));
+        is_plain.then_some(combined)
+    }
+}
+
+/// True if the last field of a message ends with it. A truncated one would swallow the start of the next request.
+fn is_complete(message: &[u8]) -> bool {
+    resource_spans(message).all(|group| group.is_ok())
+}
