@@ -1,7 +1,7 @@
 //! The column families of RocksDB, and the options of each.
 //!
-//! Blocks are compressed by their own codecs, written once and deleted whole: their family compresses nothing and is
-//! never compacted for its own sake. Index keys are small and many: theirs is compressed and merged by size.
+//! Blocks are compressed by their own codecs, written once and deleted whole: their family compresses nothing, and its
+//! files are combined once. Index keys are small and many: theirs is compressed and merged by size.
 
 use super::keys;
 use super::partition::Partition;
@@ -140,16 +140,22 @@ fn table(cache: &Cache, block_size: usize) -> BlockBasedOptions {
     table
 }
 
-/// Chunks come in ascending order and are large: files do not overlap, so that compaction moves them without reading.
+/// So many new files of chunks are combined into one. A full block takes about 2 MB.
+pub(crate) const COMBINED_CHUNK_FILES: i32 = 32;
+
+/// Chunks come in ascending order and are large. New files are combined when they leave level 0 (see `StoreInner::write_block`).
+/// After that they do not overlap, so compaction moves them without reading.
 fn chunk_options(options: &mut Options, cache: &Cache) {
     options.set_write_buffer_size(16 * MIB);
     options.set_max_write_buffer_number(3);
     options.set_arena_block_size(256 * KIB);
     options.set_target_file_size_base(64 * MIB as u64);
     options.set_max_bytes_for_level_base(1 << 30);
-    options.set_level_zero_file_num_compaction_trigger(8);
-    options.set_level_zero_slowdown_writes_trigger(64);
-    options.set_level_zero_stop_writes_trigger(128);
+    options.set_level_zero_file_num_compaction_trigger(COMBINED_CHUNK_FILES);
+    options.set_level_zero_slowdown_writes_trigger(4 * COMBINED_CHUNK_FILES);
+    options.set_level_zero_stop_writes_trigger(8 * COMBINED_CHUNK_FILES);
+    // Without a list of compression types, RocksDB moves the oldest file out of level 0 alone, with its tombstone.
+    options.set_compression_per_level(&[DBCompressionType::None]);
     let mut table = table(cache, 4 * KIB);
     // Reads pass the cache by, so that an index that is not held with its open file would be read each time.
     table.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);

@@ -280,6 +280,11 @@ pub(crate) fn chunks_of(block: BlockId) -> ([u8; 8], [u8; 8]) {
     (block.0.to_be_bytes(), (block.0 + 1).to_be_bytes())
 }
 
+/// A range of keys above the chunks of all blocks. It is always empty, because block ids fit into 32 bits.
+pub(crate) fn above_all_chunks() -> ([u8; 8], [u8; 8]) {
+    chunks_of(BlockId(u64::MAX - 1))
+}
+
 /// Block ids are written with 32 bits where they stand in many keys.
 pub(crate) fn short(block: BlockId) -> Result<u32, StorageError> {
     u32::try_from(block.0).map_err(|_| StorageError::corrupt("block id", "more than 2^32 blocks"))

@@ -2,8 +2,8 @@
 //! one for headers, trace index and catalogue; a record in the default family says whether it lives, so that a half
 //! made or half dropped one is recognised.
 //!
-//! Chunks have a family of their own because their keys ascend for ever: the files of that family do not overlap, a
-//! chunk is looked for in one of them, and compaction only renames them.
+//! Chunks have a family of their own because their keys ascend for ever: once they have been combined, the files
+//! of that family do not overlap, a chunk is looked for in one of them, and compaction only renames them.
 
 use crate::engine::error::StorageError;
 use common::date::Date;

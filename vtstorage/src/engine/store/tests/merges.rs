@@ -1,8 +1,12 @@
 //! Merging keeps what is stored, and its index.
 
 use super::Engine;
+use crate::engine::store::disk::families::COMBINED_CHUNK_FILES;
+use crate::engine::store::disk::partition::Partition;
+use crate::engine::store::setup::environment::Environment;
 use crate::engine::store::testing::*;
 use common::ids::TenantId;
+use rocksdb::WaitForCompactOptions;
 
 /// Waits until nothing is merged, nor waits for it.
 async fn until_merged(engine: &Engine) {
@@ -44,6 +48,44 @@ async fn small_flushes_become_few_blocks() {
     let engine = open(dir.path(), &[]);
     assert_holds(&engine.view(), spans(0, 1_200, 3));
     assert_indexed(&engine, [0, 7, 399]);
+    assert_sound(&engine);
+}
+
+/// The names of the files with today's chunks, once RocksDB has finished compacting.
+fn chunk_files(engine: &Engine) -> Vec<String> {
+    let db = engine.inner.rocks.db();
+    db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+    let family = Partition::new(TODAY).chunks;
+    let files = db.live_files().unwrap().into_iter();
+    let files = files.filter(|file| file.column_family_name == family);
+    files.map(|file| file.name).collect()
+}
+
+#[tokio::test]
+async fn files_of_large_blocks_are_combined_once() {
+    const SPANS: u64 = 100;
+    let dir = tempfile::tempdir().unwrap();
+    // Blocks are treated as full ones are: each is written to a file of its own, and none is merged.
+    let unlogged = Environment {
+        logged_block: 0,
+        ..environment()
+    };
+    let engine = open_with(dir.path(), &[], unlogged);
+    engine.inner.merges.signal.stop();
+    let mut written = 0;
+    let mut files = Vec::new();
+    for _ in 0..2 {
+        for _ in 0..COMBINED_CHUNK_FILES {
+            write(&engine, message("shop", spans(written, SPANS, 5))).await.unwrap();
+            engine.force_flush().await.unwrap();
+            written += SPANS;
+        }
+        files.push(chunk_files(&engine));
+    }
+    assert_eq!((files[0].len(), files[1].len()), (1, 2), "{files:?}");
+    assert!(files[1].contains(&files[0][0]), "rewritten: {files:?}");
+    assert_eq!(engine.stats().merges, 0);
+    assert_holds(&engine.view(), spans(0, written, 5));
     assert_sound(&engine);
 }
 

@@ -107,6 +107,11 @@ impl StoreInner {
         if logged {
             self.rocks.write(batch)
         } else {
+            // This block gets a file of its own. RocksDB combines only files whose key ranges overlap, and would keep one file per
+            // block for ever. The tombstone deletes nothing, but makes all new files overlap. Their compaction drops it, so the
+            // combined file overlaps no later one and is not rewritten.
+            let (from, to) = keys::above_all_chunks();
+            batch.delete_range_cf(&family, from, to);
             self.rocks.write_unlogged(batch)
         }
     }
