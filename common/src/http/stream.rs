@@ -21,9 +21,6 @@ pub(super) struct Stream {
     requests: Requests,
 }
 
-/// How much of a request is looked at together with its first line.
-const HEAD: usize = 4 << 10;
-
 pub(super) enum Socket {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
@@ -110,16 +107,17 @@ impl AsyncRead for Stream {
             let Some(targets) = targets else {
                 return Pin::new(socket).poll_read(cx, buf);
             };
-            if !targets.are_next() {
-                let before = buf.filled().len();
-                ready!(Pin::new(socket).poll_read(cx, buf))?;
-                targets.pass(buf.filled().get(before..).unwrap_or_default());
+            let is_request_line = targets.are_next();
+            let before = buf.filled().len();
+            ready!(Pin::new(socket).poll_read(cx, buf))?;
+            let read = buf.filled().get(before..).unwrap_or_default();
+            // Nearly all requests stay where they were read, without a copy.
+            if !(is_request_line && targets.needs_encoding(read)) {
+                targets.pass(read);
                 return Poll::Ready(Ok(()));
             }
-            let mut head = [0; HEAD];
-            let mut head = ReadBuf::new(&mut head);
-            ready!(Pin::new(socket).poll_read(cx, &mut head))?;
-            targets.encode(head.filled(), unread);
+            targets.encode(read, unread);
+            buf.set_filled(before);
         }
         let length = unread.len().min(buf.remaining());
         buf.put_slice(&unread.split_to(length));

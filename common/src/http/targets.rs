@@ -78,30 +78,52 @@ impl Targets {
     }
 
     /// Appends what the client sent to `to`, with the address encoded.
-    pub(super) fn encode(&mut self, mut bytes: &[u8], to: &mut BytesMut) {
-        while let (Place::Line { has_begun }, Some((first, rest))) = (self.place, bytes.split_first()) {
-            match first {
-                b'"' | b'#' | b'<' | b'>' | 0x80.. => to.put_slice(format!("%{first:02X}").as_bytes()),
-                _ => to.put_u8(*first),
+    pub(super) fn encode(&mut self, bytes: &[u8], to: &mut BytesMut) {
+        let (line, rest) = self.split_request_line(bytes);
+        for byte in line {
+            if is_escaped(byte) {
+                to.put_slice(format!("%{byte:02X}").as_bytes());
+            } else {
+                to.put_u8(*byte);
             }
-            self.place = match first {
-                b'\n' if has_begun => {
-                    self.lines += 1;
-                    Place::Fields { is_empty: true }
-                }
-                // Some clients end a body with an empty line.
-                b'\r' | b'\n' => self.place,
-                _ => Place::Line { has_begun: true },
-            };
-            bytes = rest;
         }
-        to.put_slice(bytes);
+        to.put_slice(rest);
         self.pass(bytes);
+    }
+
+    /// True if [`Self::encode`] would change these bytes.
+    pub(super) fn needs_encoding(&self, bytes: &[u8]) -> bool {
+        let (line, _) = self.split_request_line(bytes);
+        line.iter().any(is_escaped)
+    }
+
+    /// Splits the next bytes into those that belong to a request line and the rest.
+    fn split_request_line<'b>(&self, bytes: &'b [u8]) -> (&'b [u8], &'b [u8]) {
+        let Place::Line { mut has_begun } = self.place else {
+            return (&[], bytes);
+        };
+        let end = bytes.iter().position(|byte| {
+            has_begun |= !matches!(byte, b'\r' | b'\n');
+            has_begun && *byte == b'\n'
+        });
+        bytes.split_at(end.unwrap_or(bytes.len()))
     }
 
     /// Follows bytes that are given on as they are.
     pub(super) fn pass(&mut self, bytes: &[u8]) {
         let mut rest = bytes.iter();
+        while let Place::Line { has_begun } = self.place {
+            self.place = match rest.next() {
+                None => return,
+                Some(b'\n') if has_begun => {
+                    self.lines += 1;
+                    Place::Fields { is_empty: true }
+                }
+                // Some clients end a body with an empty line.
+                Some(b'\r' | b'\n') => self.place,
+                Some(_) => Place::Line { has_begun: true },
+            };
+        }
         while let Place::Fields { is_empty } = self.place {
             self.place = match rest.next() {
                 None => return,
@@ -115,6 +137,10 @@ impl Targets {
             *came += rest.len() as u64;
         }
     }
+}
+
+fn is_escaped(byte: &u8) -> bool {
+    matches!(byte, b'"' | b'#' | b'<' | b'>' | 0x80..)
 }
 
 #[cfg(test)]
@@ -161,6 +187,14 @@ mod tests {
             (QUOTED, of_empty_body),
         ]);
         assert_eq!(found, format!("{post}\"<>\r\n{ENCODED}"));
+    }
+
+    #[test]
+    fn only_a_request_line_needs_encoding() {
+        let targets = Targets::new(Requests::default());
+        assert!(targets.needs_encoding(QUOTED.as_bytes()));
+        assert!(targets.needs_encoding(format!("\r\n{QUOTED}").as_bytes()));
+        assert!(!targets.needs_encoding(ENCODED.as_bytes()));
     }
 
     #[test]
