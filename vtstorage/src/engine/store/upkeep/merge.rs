@@ -22,6 +22,11 @@ const IDLE: Duration = Duration::from_secs(60);
 const SMALL_DAY: u64 = 64 << 20;
 const WORTH_RECLAIMING: u64 = 64 << 10;
 
+/// The same for larger days, of which only the newest files are rewritten. Beyond this size, what waits for RocksDB's next
+/// compaction is a few per cent of the day at most.
+const MEDIUM_DAY: u64 = 1 << 30;
+const WORTH_RECLAIMING_IN_MEDIUM_DAY: u64 = 16 << 20;
+
 impl StoreInner {
     /// The merge thread.
     pub(crate) fn run_merges(&self) {
@@ -75,14 +80,13 @@ impl StoreInner {
         outcome
     }
 
-    /// Has RocksDB rewrite the files of a small day that hold much more than its blocks. By itself it waits for more files, which a
+    /// Has RocksDB rewrite the files of a day that hold much more than its blocks. By itself it waits for more files, which a
     /// quiet day does not get: and where text repeats, each input of a merge was nearly as large as the result.
     fn reclaim_merged(&self, partition: &Partition) -> Result<(), StorageError> {
         let files = self.rocks.family_size(&partition.chunks);
         let of_blocks = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
         let blocks = self.heads.partitions().get(&partition.day).map_or(files, of_blocks);
-        let pays = files <= SMALL_DAY && files.saturating_sub(blocks) >= (blocks / 2).max(WORTH_RECLAIMING);
-        if !pays || self.damages.is_suspect() || self.damages.spares(partition.day) {
+        if !is_worth_reclaiming(files, blocks) || self.damages.is_suspect() || self.damages.spares(partition.day) {
             return Ok(());
         }
         self.purge()?;
@@ -140,5 +144,28 @@ impl StoreInner {
         self.counters.merged_rows.add(rows);
         tracing::debug!(day = %Date(task.day), inputs = inputs.len(), rows, took = ?started.elapsed(), "merged blocks");
         Ok(())
+    }
+}
+
+/// True if a day whose files take `files` bytes for `blocks` bytes of live chunks should be compacted now.
+fn is_worth_reclaiming(files: u64, blocks: u64) -> bool {
+    let garbage = files.saturating_sub(blocks);
+    let in_small_day = files <= SMALL_DAY && garbage >= (blocks / 2).max(WORTH_RECLAIMING);
+    let in_medium_day = files <= MEDIUM_DAY && garbage >= (blocks / 16).max(WORTH_RECLAIMING_IN_MEDIUM_DAY);
+    in_small_day || in_medium_day
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn garbage_is_reclaimed_early_only_where_it_is_a_large_share() {
+        let is_worth =
+            |blocks_mib: u64, garbage_mib: u64| is_worth_reclaiming((blocks_mib + garbage_mib) << 20, blocks_mib << 20);
+        assert!(is_worth(4, 2) && !is_worth(4, 1));
+        assert!(is_worth(100, 16) && !is_worth(100, 15));
+        assert!(is_worth(640, 40) && !is_worth(640, 39));
+        assert!(!is_worth(30_000, 48));
     }
 }
