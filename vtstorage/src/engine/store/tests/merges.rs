@@ -108,6 +108,25 @@ async fn blocks_that_share_many_traces_are_joined() {
 }
 
 #[tokio::test]
+async fn joining_split_traces_leaves_no_tombstone_per_trace_in_the_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = open(dir.path(), &[]);
+    for is_late in [false, true] {
+        let some = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
+        write(&engine, message("shop", some)).await.unwrap();
+        // As in normal operation, the index entries stay in the memtable until after the merge.
+        engine.inner.flush_heads().await.unwrap();
+    }
+    until_merged(&engine).await;
+    let index = Partition::new(TODAY).index;
+    let files = engine.inner.rocks.db().live_files().unwrap();
+    let files = files.iter().filter(|file| file.column_family_name == index);
+    let tombstones: u64 = files.map(|file| file.num_deletions).sum();
+    assert_eq!(tombstones, 4, "for the header and the usage record of each input");
+    assert_indexed(&engine, [0, 12, 29]);
+}
+
+#[tokio::test]
 async fn a_view_outlives_the_blocks_that_it_has() {
     for headers in ["256MiB", "0"] {
         view_outlives_blocks(&format!("--storage.headerCacheBytes={headers}")).await;

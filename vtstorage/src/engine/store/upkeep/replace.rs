@@ -71,8 +71,10 @@ impl StoreInner {
             if !input.superseded.is_empty() {
                 batch.delete_cf(&index, keys::superseded(input.id)?);
             }
+            // An entry is written once, because its key has the block's id. So a single delete is allowed, which disappears together
+            // with the entry. An ordinary tombstone is as large as the entry, and stays until the whole index is compacted.
             for (tenant, hash) in traces {
-                batch.delete_cf(&index, keys::trace(*tenant, *hash, short));
+                batch.single_delete_cf(&index, keys::trace(*tenant, *hash, short));
             }
             // Older views still read these chunks. A stop before they are deleted would leave them for ever without this note.
             batch.put_cf(&meta, keys::unowned(input.day, input.id), []);
