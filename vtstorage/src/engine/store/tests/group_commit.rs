@@ -56,9 +56,13 @@ async fn a_bad_request_fails_alone() {
     });
     let requests = small_requests(2);
     // Its length prefix claims the next request, so the concatenation would be a valid message without that request's spans.
-    let mut truncated = vec![0x12];
+    let mut truncated = vec![0x12_u8];
     prost::encoding::encode_varint(requests[1].len() as u64, &mut truncated);
-    for bad in [message("shop", expired), vec![0x0a, 1, 0xff].into(), truncated.into()] {
+    for bad in [
+        message("shop", expired),
+        Bytes::from_static(&[0x0a, 1, 0xff]),
+        truncated.into(),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), &[]);
         let results = write_concurrently(&engine, &[requests[0].clone(), bad, requests[1].clone()]).await;
