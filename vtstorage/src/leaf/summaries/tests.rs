@@ -238,7 +238,7 @@ fn groups_are_accounted_while_they_grow() {
     let small = QueryContext::new(std::time::Duration::from_secs(60), 100_000);
     let refused = answer(&plan, &view, small.clone());
     assert!(matches!(refused, Err(QueryError::OverBudget { .. })), "{refused:?}");
-    assert!(small.memory_used() < 400_000, "{}", small.memory_used());
+    assert_eq!(small.memory_used(), 0);
 }
 
 /// A block's row of a long trace knows the last span with its parent's id.
