@@ -115,14 +115,6 @@ impl Engine {
             context: &context,
             planned: &planned,
         };
-        if let Some(groups) = planned.enough_groups() {
-            // The hint holds for the whole request, so it must not outlast this plan. Its subqueries have run already.
-            self.limits().set_enough_groups(groups);
-            let outcome = input.push_through(&mut pipeline, out);
-            self.limits().set_enough_groups(0);
-            outcome?;
-            return pipeline.finish(out);
-        }
         match taker {
             Taker::OfSpans(whole) if planned.is_of_whole_spans() => input.spans(whole),
             _ => {
@@ -334,7 +326,12 @@ impl Input<'_> {
     }
 
     fn counts(&self, plan: Plan, grouping: &Grouping, pipe: &Pipe, push: &mut Out<'_>) -> Result<(), ExecError> {
-        let (groups, _account) = self.engine.groups(plan, self.explain())?;
+        // The hint holds for the whole request, and `push` may run subqueries. So it must not outlast this plan.
+        let limits = self.engine.limits();
+        limits.set_enough_groups(self.planned.enough_groups().unwrap_or(0));
+        let found = self.engine.groups(plan, self.explain());
+        limits.set_enough_groups(0);
+        let (groups, _account) = found?;
         let mut streams = self.streams();
         of_counts(pipe, &mut grouping.counted(groups, &mut streams), self.context, push)
     }

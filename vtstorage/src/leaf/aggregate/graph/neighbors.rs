@@ -253,11 +253,11 @@ impl FingerprintSums {
     }
 }
 
-fn start_range(block: &StoredBlock) -> TimeRange {
+pub(super) fn start_range(block: &StoredBlock) -> TimeRange {
     TimeRange::new(UnixNanos(block.summary.min_start), UnixNanos(block.summary.max_start))
 }
 
-fn search_window(starts: TimeRange) -> TimeRange {
+pub(super) fn search_window(starts: TimeRange) -> TimeRange {
     TimeRange::new(starts.start.saturating_sub(MARGIN), starts.end.saturating_add(MARGIN))
 }
 

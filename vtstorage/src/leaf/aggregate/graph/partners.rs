@@ -3,7 +3,7 @@
 
 use super::PURPOSE;
 use super::directory::TraceDirectory;
-use super::neighbors::{Neighborhood, Neighbors, OPEN_FRAGMENT_BYTES};
+use super::neighbors::{Neighborhood, Neighbors, OPEN_FRAGMENT_BYTES, search_window, start_range};
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::leaf::query::Query;
@@ -16,6 +16,10 @@ use std::time::Duration;
 
 /// Spans that start this long before or after the time range may be the children of spans in it. Parents are found at any distance.
 const NEAR: Duration = Duration::from_secs(600);
+
+/// A trace in more blocks than this, as of a loop that never ends its trace, would link each of them to all others. So its fragments are
+/// joined only with those that are close in time, and with the earliest one, which has the root.
+const MAX_BLOCKS_PER_TRACE: usize = 256;
 
 /// Traces that are looked up in the index at a time.
 const TRACES_PER_LOOKUP: usize = 1 << 10;
@@ -76,8 +80,17 @@ impl Partners {
             let found = chunk.iter().map(Some).zip(neighbors.iter().map(Arc::as_ref));
             partners.add(query, heads, &found.collect::<Vec<_>>())?;
         }
-        if let Some(starts) = head_starts_near_range(query) {
+        let range = query.plan.range;
+        let near = TimeRange::new(range.start.saturating_sub(NEAR), range.end.saturating_add(NEAR));
+        if let Some(starts) = head_starts(query, near) {
             let neighbors = neighborhood.neighbors_of_heads(heads, starts)?;
+            partners.add(query, heads, &[(None, &neighbors)])?;
+        } else if query.heads().any(|head| head.min_start < range.start.0) {
+            // Earlier spans that arrived late may be the parents of spans in the range.
+            let neighbors = Neighbors {
+                blocks: Vec::new(),
+                unresolved: heads.hashes().to_vec(),
+            };
             partners.add(query, heads, &[(None, &neighbors)])?;
         }
         Ok(partners)
@@ -124,14 +137,43 @@ impl Partners {
             let hashes: Vec<u64> = firsts.map(|(hash, _)| *hash).collect();
             let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
             for (fragments, blocks) in traces.iter().zip(indexed) {
-                for (hash, source) in *fragments {
-                    for block in blocks.iter().filter(|block| query.is_in_extent(block.epoch(), *hash)) {
-                        self.link(*source, Some(block))?;
-                    }
-                    if heads.hashes().binary_search(hash).is_ok() {
-                        self.link(*source, None)?;
-                    }
+                self.link_trace(query, heads, fragments, &blocks)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Links the sources of a trace's unresolved `fragments` to all sources that hold the trace: `blocks`, and perhaps the heads.
+    fn link_trace(
+        &mut self,
+        query: &Query,
+        heads: &TraceDirectory,
+        fragments: &[(u64, Option<&Arc<StoredBlock>>)],
+        blocks: &[Arc<StoredBlock>],
+    ) -> Result<(), StorageError> {
+        let Some((hash, _)) = fragments.first() else {
+            return Ok(());
+        };
+        let in_extent = blocks.iter().filter(|block| query.is_in_extent(block.epoch(), *hash));
+        let blocks: Vec<_> = in_extent.collect();
+        let earliest = blocks.iter().map(|block| block.summary.min_start).min();
+        let in_heads = heads.hashes().binary_search(hash).is_ok();
+        let is_endless = blocks.len() > MAX_BLOCKS_PER_TRACE;
+        let head_starts = is_endless.then(|| head_starts(query, TimeRange::ALL)).flatten();
+        for (_, source) in fragments {
+            let starts = source.map(|block| start_range(block)).or(head_starts);
+            let window = match starts {
+                Some(starts) if is_endless => search_window(starts),
+                _ => TimeRange::ALL,
+            };
+            let is_in_window = |starts: TimeRange| window.overlaps(starts.start, starts.end);
+            for block in &blocks {
+                if is_in_window(start_range(block)) || Some(block.summary.min_start) == earliest {
+                    self.link(*source, Some(block))?;
                 }
+            }
+            if in_heads && head_starts.is_none_or(is_in_window) {
+                self.link(*source, None)?;
             }
         }
         Ok(())
@@ -193,10 +235,8 @@ fn distance_from_range(range: TimeRange, blocks: &[Arc<StoredBlock>]) -> Duratio
     distances.fold(NEAR, Duration::max)
 }
 
-/// When the spans in heads start, limited to [`NEAR`] around the time range. `None` if no head reaches into that time.
-fn head_starts_near_range(query: &Query) -> Option<TimeRange> {
-    let range = query.plan.range;
-    let near = TimeRange::new(range.start.saturating_sub(NEAR), range.end.saturating_add(NEAR));
+/// When the spans in heads start, limited to the time `near`. `None` if no head reaches into that time.
+fn head_starts(query: &Query, near: TimeRange) -> Option<TimeRange> {
     let starts = query
         .heads()
         .map(|head| (UnixNanos(head.min_start), UnixNanos(head.max_start)));

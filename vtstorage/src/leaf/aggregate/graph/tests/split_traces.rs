@@ -317,3 +317,47 @@ fn a_span_stored_under_two_epochs_is_one_call() {
     store.check(TimeRange::ALL);
     store.check(TimeRange::ALL);
 }
+
+#[test]
+fn a_late_parent_in_the_heads_is_found_long_before_the_range() {
+    let mut store = Store::default();
+    let gap = HOUR;
+    let [shop, cart, stock] = traces(0..100, NOON, gap);
+    let (clients, roots) = shop.into_iter().partition(|span| span.kind == SpanKind::CLIENT);
+    store.flush([roots, cart, stock].concat());
+    store.head = clients;
+    store.check(between(NOON + 2 * gap, NOON + 2 * gap));
+}
+
+#[test]
+fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
+    let [shop, cart, _] = trace(0, 0, 1);
+    let iteration = |number: u64| {
+        let id = |depth: u64| SpanId((10 * number + depth).to_be_bytes());
+        let start = UnixNanos(NOON + number * 130 * SECOND);
+        let client = Span {
+            span_id: id(1),
+            start,
+            end: start,
+            ..shop[1].clone()
+        };
+        let server = Span {
+            span_id: id(2),
+            parent_span_id: Some(id(1)),
+            start,
+            end: start,
+            ..cart[0].clone()
+        };
+        vec![client, server]
+    };
+    let mut store = Store::default();
+    let [mut first, ..] = trace(0, NOON, 1);
+    first.truncate(1);
+    store.flush(first);
+    (1..300).for_each(|number| store.flush(iteration(number)));
+    store.head = iteration(300);
+
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 300);
+    // Only the block with the root shares the trace with the heads.
+    assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 1);
+}
