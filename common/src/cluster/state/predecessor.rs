@@ -24,6 +24,9 @@ pub struct Predecessor {
     pub erased: u64,
     /// The partitions in the folder; `None` until it has been listed
     pub listed: Option<BTreeMap<u32, PartitionVersion>>,
+    /// The other days that have objects in the folder, as after an interrupted move. Nobody reads them, but they may hold erased spans
+    #[serde(default)]
+    pub unfinished: BTreeSet<u32>,
     /// The versions that were merged into this store's partitions
     pub adopted: BTreeMap<u32, PartitionVersion>,
 }
@@ -87,6 +90,8 @@ pub enum RecoveryChange {
     Listed {
         folder: String,
         partitions: BTreeMap<u32, PartitionVersion>,
+        #[serde(default)]
+        unfinished: BTreeSet<u32>,
     },
     Adopt(Box<Adoption>),
     /// The markers of these folders name this store now
@@ -111,6 +116,7 @@ impl Predecessor {
             found_on,
             erased: 0,
             listed: None,
+            unfinished: BTreeSet::new(),
             adopted: BTreeMap::new(),
         }
     }
@@ -157,7 +163,7 @@ impl BucketDays {
         let mut folders: BTreeSet<&str> = partitions.filter_map(|moved| moved.origin.folder()).collect();
         for (folder, predecessor) in &self.predecessors {
             let has_day = |day: &u32| match &predecessor.listed {
-                Some(listed) => listed.contains_key(day),
+                Some(listed) => listed.contains_key(day) || predecessor.unfinished.contains(day),
                 None => *day < predecessor.found_on,
             };
             if predecessor.ownership == Ownership::Owned || erasure.number <= predecessor.erased {

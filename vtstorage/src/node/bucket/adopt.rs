@@ -207,9 +207,15 @@ impl NodeBucket {
             let is_only_in_bucket = |day: &u32| now.days.days.contains_key(day) && !now.days.is_on_disks(*day);
             records.retain(|day, runs| !runs.is_empty() || is_only_in_bucket(day));
             let partitions = records.iter().map(|(day, runs)| (*day, version_of(runs))).collect();
-            if predecessor.listed.as_ref() != Some(&partitions) {
-                let folder = folder.clone();
-                self.recover(RecoveryChange::Listed { folder, partitions }).await?;
+            let days = bucket.days(folder).await?.into_iter();
+            let unfinished = days.filter(|day| *day < before && !records.contains_key(day)).collect();
+            if predecessor.listed.as_ref() != Some(&partitions) || predecessor.unfinished != unfinished {
+                let listed = RecoveryChange::Listed {
+                    folder: folder.clone(),
+                    partitions,
+                    unfinished,
+                };
+                self.recover(listed).await?;
             }
             listings.records.insert(folder.clone(), records);
             outcome = outcome.and(damage.map_or(Ok(()), Err));

@@ -13,8 +13,14 @@ impl BucketDays {
         match change {
             RecoveryChange::NewFolder { home, found_on, erased } => self.change_folder(home, *found_on, *erased),
             RecoveryChange::AddPredecessor { folder, found_on } => self.add_predecessor(folder, *found_on),
-            RecoveryChange::Listed { folder, partitions } => {
-                self.readable_predecessor(folder)?.listed = Some(partitions.clone());
+            RecoveryChange::Listed {
+                folder,
+                partitions,
+                unfinished,
+            } => {
+                let predecessor = self.readable_predecessor(folder)?;
+                predecessor.listed = Some(partitions.clone());
+                predecessor.unfinished.clone_from(unfinished);
             }
             RecoveryChange::Adopt(adoption) => self.adopt(adoption, facts)?,
             RecoveryChange::Claim { folders } => {
@@ -102,6 +108,7 @@ impl BucketDays {
         for predecessor in self.predecessors_in(Ownership::Claimed) {
             predecessor.ownership = Ownership::Sweeping;
             predecessor.listed = None;
+            predecessor.unfinished.clear();
             predecessor.adopted.clear();
         }
         Ok(())

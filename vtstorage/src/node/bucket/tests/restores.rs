@@ -177,6 +177,36 @@ async fn an_erasure_is_not_done_before_the_takeover_and_reaches_all_objects_afte
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_an_interrupted_move_keep_an_erasure_open_until_the_takeover() {
+    let root = tempfile::tempdir().unwrap();
+    let store = open(root.path(), "store").await;
+    store.write_some(|_, _| true).await;
+    let bucket = store.node.bucket.clone().unwrap();
+    store.engine.maintain().await.unwrap();
+    store.node.find_home(&bucket, &mut None).await.unwrap();
+    store.close().await;
+    back_up(root.path(), "store", "restored");
+    let mut store = open(root.path(), "store").await;
+    let has_moved = async |store: &Store| store.engine.bucket_days().on_disks_from == NEWEST_MOVED;
+    store.recover_until(has_moved).await;
+    let holders = store.all_objects(FIRST);
+    let mut records = files_below(&store.bucket);
+    store.close().await;
+    // The record of a partition is written last.
+    records.retain(|path| path.extension().is_some_and(|extension| extension == "day"));
+    records.iter().for_each(|record| std::fs::remove_file(record).unwrap());
+    assert!(!holders.is_empty() && !records.is_empty());
+
+    let mut store = open(root.path(), "restored").await;
+    store.until_adopted().await;
+    store.erase(&[0]).await;
+    store.until_erasure_needs_takeover().await;
+
+    store.take_over().await;
+    assert!(store.is_erased().await && !holders.iter().any(|path| path.exists()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_store_follows_an_erasure_that_its_predecessor_made_after_the_backup() {
     let root = tempfile::tempdir().unwrap();
     Store::moved(root.path()).await.close().await;
