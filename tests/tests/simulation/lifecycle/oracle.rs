@@ -47,6 +47,8 @@ pub struct TraceState {
     pub downsampling: Progress,
     /// For each of [`SPANS`]: retention removes a trace that crosses midnight in two steps
     pub expiry: [Progress; SPANS.len()],
+    /// The cluster that was lost may have expired the trace's first partition, and then sampled the rest as a trace of its own
+    pub may_be_sampled_in_bucket: bool,
 }
 
 /// The lifecycle settings that the cluster has been given.
@@ -106,6 +108,7 @@ impl Oracle {
             erasure: Progress::default(),
             downsampling: Progress::default(),
             expiry: Default::default(),
+            may_be_sampled_in_bucket: false,
         };
         self.traces.insert(state.trace.id, state);
     }
@@ -201,6 +204,10 @@ impl Oracle {
         }
         if (!is_kept || may_be_cut) && state.downsampling != Progress::NotRequested {
             weights.insert(downsampled_weight);
+        }
+        // The merge after a restore keeps one of the two weights. It never drops the span.
+        if state.may_be_sampled_in_bucket && is_sampled && trace.day_of_span(SPANS[span]) > trace.day {
+            weights.insert(self.one_in);
         }
         let may_be_removed = state.erasure.max(state.expiry[span]) != Progress::NotRequested;
         if state.write != Write::Stored || may_be_removed {

@@ -162,6 +162,8 @@ impl Backup {
             let state = oracle.traces.get_mut(id).expect("every trace is known");
             state.erasure.raise(lost.erasure.min(Progress::Possible));
             state.downsampling.raise(lost.downsampling.min(Progress::Possible));
+            state.may_be_sampled_in_bucket |= lost.may_be_sampled_in_bucket
+                || (lost.expiry[0] != Progress::NotRequested && lost.downsampling != Progress::NotRequested);
             for (index, span) in SPANS.into_iter().enumerate() {
                 // The restore also sets the retention back, so spans in the snapshots must return.
                 if !is_in_backup || self.maybe_in_bucket.contains(&lost.trace.day_of_span(span)) {
