@@ -1,7 +1,7 @@
 //! The list of the keys in a table's spill column. It lets queries for all other keys skip that column, and lists attribute names
 //! without reading values.
 //!
-//! It is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it is missing, readers
+//! A long list is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it is missing, readers
 //! compute it from the column.
 
 use crate::engine::batch::{CellKind, spilled_attributes};
@@ -93,6 +93,10 @@ impl SpilledKeys {
         keys.zip(self.kinds.iter().copied().map(ValueKinds))
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.keys.len()
+    }
+
     /// Bytes of memory held.
     pub(super) fn size(&self) -> usize {
         self.keys.size() + self.kinds.len()
@@ -130,4 +134,18 @@ impl SpilledKeys {
 
 fn corrupt(why: impl std::fmt::Display) -> StorageError {
     StorageError::corrupt("list of spilled keys", why.to_string())
+}
+
+#[test]
+fn the_stored_form_does_not_change() {
+    let mut kinds = ValueKinds::default();
+    kinds.add(CellKind::Int);
+    let keys = ["first", "second"].map(|key| (key.to_owned(), kinds));
+    let list = SpilledKeysBuilder(keys.into_iter().collect()).finish();
+    let bytes = list.to_bytes(&mut Packer::new().unwrap()).unwrap();
+    crate::golden::same("block.txt", "spilled keys", &bytes);
+    assert_eq!(
+        SpilledKeys::from_bytes(&bytes, &mut Unpacker::default()).unwrap(),
+        Some(list)
+    );
 }

@@ -165,8 +165,8 @@ impl<'a> ColumnBuilder<'a> {
             }
             Gathered::Owned(values) => {
                 meta.data = ColumnData::Texts(streams.texts(&values)?);
-                if meta.field == Field::Spill && values.len() > MIN_FILTERED {
-                    meta.filter = Some(encode_spilled_keys(&values, streams)?);
+                if meta.field == Field::Spill {
+                    meta.filter = encode_spilled_keys(&values, streams)?;
                 }
             }
             Gathered::Mixed(values) => {
@@ -241,14 +241,18 @@ fn mixed_bytes((kind, bits, bytes): &(CellKind, u64, &[u8])) -> Vec<u8> {
     out
 }
 
-/// Columns with fewer distinct texts have no filter: their dictionary is as quick. Nor does a shorter spill column list its keys.
+/// Columns with fewer distinct texts have no filter: their dictionary is as quick. Nor does a spill column with so few keys list them.
 const MIN_FILTERED: usize = 64;
 
-fn encode_spilled_keys(lists: &[Vec<u8>], streams: &mut Streams) -> Result<Segments, StorageError> {
+fn encode_spilled_keys(lists: &[Vec<u8>], streams: &mut Streams) -> Result<Option<Segments>, StorageError> {
     let mut keys = SpilledKeysBuilder::default();
     lists.iter().try_for_each(|list| keys.add(list))?;
-    let bytes = keys.finish().to_bytes(&mut streams.packer)?;
-    Ok(streams.blob(&bytes))
+    let keys = keys.finish();
+    if keys.count() <= MIN_FILTERED {
+        return Ok(None);
+    }
+    let bytes = keys.to_bytes(&mut streams.packer)?;
+    Ok(Some(streams.blob(&bytes)))
 }
 
 fn encode_texts<'a>(
