@@ -19,21 +19,26 @@ const LONG: [&str; 8] = [
 ];
 
 /// Messages of which JSON has only the fields that say something.
-const SPARSE: [&str; 10] = [
+const SPARSE: [&str; 9] = [
     "TraceSearchMetadata",
     "ServiceStats",
     "SpanSet",
     "Span",
     "KeyValue",
     "SearchMetrics",
-    "MetadataMetrics",
     "TimeSeries",
     "Sample",
     "Exemplar",
 ];
 
-/// Such fields of other messages.
-const SPARSE_FIELDS: [&str; 5] = [
+/// Such fields of other messages. Tag responses keep `inspectedBytes`, which is 0 when the names come from headers or a cache.
+const SPARSE_FIELDS: [&str; 11] = [
+    "MetadataMetrics.totalJobs",
+    "MetadataMetrics.completedJobs",
+    "MetadataMetrics.totalBlocks",
+    "MetadataMetrics.totalBlockBytes",
+    "MetadataMetrics.backendReads",
+    "MetadataMetrics.backendBytes",
     "QueryRangeResponse.status",
     "QueryRangeResponse.message",
     "QueryInstantResponse.status",
