@@ -5,7 +5,6 @@ use super::PreparedProgram;
 use super::pieces::{self, SpanScope};
 use super::prefilter::Prefilter;
 use super::required::RequiredSpan;
-use super::reservation::Reservation;
 use super::slices::{Slice, SliceCandidates};
 use crate::engine::error::StorageError;
 use crate::leaf::aggregate::merged::MergedGroups;
@@ -96,26 +95,30 @@ impl SpanGroups {
         traces: &[TraceId],
         all: &mut MergedGroups,
     ) -> Result<(), StorageError> {
-        let idle: Arc<Mutex<Vec<(Groups, Reservation)>>> = Arc::default();
+        // Each thread takes groups from here, with the bytes that are reserved for them, and puts them back.
+        let idle: Arc<Mutex<Vec<(Groups, usize)>>> = Arc::default();
         let done = idle.clone();
         let grouping = self.grouping.clone();
         let range = query.plan.range;
         let empty = self.query.empty_groups();
-        let context = query.context.clone();
+        let memory = query.context.scoped();
+        let context = memory.clone();
         let scope = SpanScope::Slice(slice.clone());
         pieces::each_trace(query, &self.prepared, traces, scope, move |_, _, spans| {
             let known = idle.lock().pop();
-            let (mut groups, mut memory) =
-                known.unwrap_or_else(|| (empty.clone(), Reservation::new(&context, GROUPING)));
+            let (mut groups, reserved) = known.unwrap_or_else(|| (empty.clone(), 0));
             grouping.add(spans, range, &mut groups, context.thinned());
             // What states hold beyond their own size is counted when the groups are merged: to look at each takes long.
-            memory.grow_to(groups.own_bytes())?;
-            idle.lock().push((groups, memory));
+            let more = groups.own_bytes().saturating_sub(reserved);
+            if more > 0 {
+                context.reserve(more, GROUPING)?;
+            }
+            idle.lock().push((groups, reserved + more));
             Ok(None::<()>)
         })?;
         let done = std::mem::take(&mut *done.lock());
-        for (groups, memory) in done {
-            drop(memory);
+        for (groups, reserved) in done {
+            memory.release(reserved);
             all.add(groups, &query.context)?;
         }
         Ok(())

@@ -16,7 +16,6 @@ mod pieces;
 mod places;
 mod prefilter;
 mod required;
-mod reservation;
 mod slices;
 #[cfg(test)]
 mod tests;
@@ -27,7 +26,6 @@ pub(super) use groups::SpanGroups;
 use self::pieces::SpanScope;
 use self::prefilter::Prefilter;
 use self::required::{RequiredSpan, RequiredTraces, traces_within};
-use self::reservation::Reservation;
 use self::slices::Slice;
 use self::window::TraceWindow;
 use super::filter::RowFilter;
@@ -218,8 +216,8 @@ impl Summaries {
     fn judge_more(&self, query: &Arc<Query>, candidates: &mut Candidates, top: &mut Top) -> Result<bool, StorageError> {
         // What was found before comes first again.
         let found = search::search_for(query, &candidates.wanted)?;
-        let memory = Reservation::new(&query.context, "looking for traces");
-        memory.add(found.len() * search::BYTES_PER_TRACE)?;
+        let memory = query.context.scoped();
+        memory.reserve(found.len() * search::BYTES_PER_TRACE, "looking for traces")?;
         let is_over = self.judge_best(query, found.get(candidates.judged..).unwrap_or_default(), top)?;
         let are_all = found.len() < candidates.wanted.limit;
         // Those that were not found yet rank no higher than the last one.
@@ -248,14 +246,17 @@ impl Summaries {
     /// Judges all candidates that can still get into `top`, slice by slice. It does no harm that some are judged twice.
     fn judge_slices(&self, query: &Arc<Query>, among: Option<&Among>, top: &mut Top) -> Result<(), StorageError> {
         let order = self.query.order;
-        let mut memory = Reservation::new(&query.context, "looking for traces");
+        let memory = query.context.scoped();
+        let mut reserved_traces = 0;
         for slice in Slice::cut(query, FIRST_SLICE_TRACES)? {
             if order == Order::Newest && is_below(slice.range.end.0, top) {
                 break;
             }
             let candidates = slice.candidates(query, among.cloned(), order, top.threshold())?;
             top.add(self.judge(query, &candidates.traces, slice.window(query))?);
-            memory.grow_to(top.len() * search::BYTES_PER_TRACE)?;
+            let more_traces = top.len().saturating_sub(reserved_traces);
+            memory.reserve(more_traces * search::BYTES_PER_TRACE, "looking for traces")?;
+            reserved_traces += more_traces;
         }
         Ok(())
     }

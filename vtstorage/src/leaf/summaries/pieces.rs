@@ -3,7 +3,6 @@
 use super::PreparedProgram;
 use super::load::{Runs, load};
 use super::places::{BlockParts, TraceList};
-use super::reservation::Reservation;
 use super::slices::Slice;
 use super::window::TraceWindow;
 use crate::engine::block::StoredBlock;
@@ -21,7 +20,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Bounds on the traces that are loaded together. A piece opens each block that has a part of them, so small pieces are dear.
+/// Bounds on the traces that are loaded together. A piece opens each block that has a part of them, so small pieces are expensive.
 const MIN_TRACES_PER_PIECE: usize = 1 << 10;
 const MAX_TRACES_PER_PIECE: usize = 1 << 13;
 
@@ -76,8 +75,8 @@ pub(super) fn each_trace<T: Send + 'static>(
     if traces.is_empty() {
         return Ok(Vec::new());
     }
-    let memory = Reservation::new(&query.context, JUDGING);
-    memory.add(traces.len() * BYTES_PER_TRACE)?;
+    let memory = query.context.scoped();
+    memory.reserve(traces.len() * BYTES_PER_TRACE, JUDGING)?;
     let traces = Arc::new(TraceList::new(traces));
     let in_heads = in_heads(query, &traces)?;
     let blocks = Arc::new(BlockParts::find(query, scope.window(query), &traces)?);
@@ -161,12 +160,12 @@ impl<T, L: Fn(&TraceProgram, TraceId, &TraceSpans<'_>) -> Result<Option<T>, Stor
             self.piece(first)?;
             return self.piece(second);
         }
-        let memory = Reservation::new(&self.query.context, JUDGING);
+        let memory = self.query.context.scoped();
         // Of each span, its place in the order as well.
-        memory.add(spans * (SpanTable::SPAN_BYTES + size_of::<u32>()))?;
+        memory.reserve(spans * (SpanTable::SPAN_BYTES + size_of::<u32>()), JUDGING)?;
         let mut table = SpanTable::new(self.prepared.program.columns().len());
         self.read(located, &mut table)?;
-        memory.add(table.cell_bytes())?;
+        memory.reserve(table.cell_bytes(), JUDGING)?;
         self.look(&table)
     }
 

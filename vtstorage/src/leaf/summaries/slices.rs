@@ -3,7 +3,6 @@
 //! A slice is a set of sources and not a time range, so its size is bounded even if all blocks cover the same time. A trace with
 //! parts in several slices may be a candidate in each of them.
 
-use super::reservation::Reservation;
 use super::window::TraceWindow;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
@@ -11,6 +10,7 @@ use crate::leaf::query::Query;
 use crate::leaf::rows::Source;
 use crate::leaf::search::{self, Among, BYTES_PER_ID, BYTES_PER_TRACE};
 use crate::leaf::sources;
+use common::contract::QueryContext;
 use common::ids::TraceId;
 use common::query::Order;
 use common::time::{TimeRange, UnixNanos};
@@ -46,7 +46,8 @@ pub(super) struct Slice {
 /// The traces of a slice that have a matching span. Some may repeat.
 pub(super) struct SliceCandidates {
     pub(super) traces: Vec<TraceId>,
-    _memory: Arc<Reservation>,
+    /// Releases the memory of `traces` when it is dropped
+    _memory: QueryContext,
 }
 
 impl Slice {
@@ -132,7 +133,7 @@ impl Slice {
         order: Order,
         threshold: Option<u64>,
     ) -> Result<SliceCandidates, StorageError> {
-        let memory = Arc::new(Reservation::new(&query.context, "looking for traces"));
+        let memory = query.context.scoped();
         let all: Arc<Mutex<Vec<TraceId>>> = Arc::default();
         if among.as_ref().is_none_or(|among| !among.is_empty()) {
             let shared_memory = memory.clone();
@@ -146,7 +147,7 @@ impl Slice {
                 let mut found: Vec<TraceId> = traces.into_iter().map(|(trace, _)| trace).collect();
                 found.dedup();
                 found.retain(|trace| among.as_ref().is_none_or(|among| among.contains(trace)));
-                shared_memory.add(found.len() * BYTES_PER_ID)?;
+                shared_memory.reserve(found.len() * BYTES_PER_ID, "looking for traces")?;
                 shared_all.lock().extend(found);
                 Ok(ControlFlow::Continue(()))
             })?;
