@@ -22,8 +22,8 @@ const IDLE: Duration = Duration::from_secs(60);
 const SMALL_DAY: u64 = 64 << 20;
 const WORTH_RECLAIMING: u64 = 64 << 10;
 
-/// The same for larger days, of which only the newest files are rewritten. Beyond this size, what waits for RocksDB's next
-/// compaction is a few per cent of the day at most.
+/// The same limits for partitions up to 1 GiB. In larger ones, the garbage that waits for RocksDB's next compaction is a small share
+/// of the partition.
 const MEDIUM_DAY: u64 = 1 << 30;
 const WORTH_RECLAIMING_IN_MEDIUM_DAY: u64 = 16 << 20;
 
