@@ -19,6 +19,7 @@
 
 mod answer_buffer;
 mod attempt;
+mod candidates;
 mod health;
 mod plans;
 mod reading;

@@ -5,7 +5,7 @@ use super::reading::{Asker, ExtentReading};
 use common::cluster::{Extent, Slot, SlotSet};
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::{Answer, FoundTrace, Order, Plan, ScanStats, Shape};
+use common::query::{Answer, Order, Plan, ScanStats, Shape};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -49,7 +49,7 @@ pub(super) async fn search(
 
 /// The `limit` best traces that match the plan, each with what orders it; what finding them took, and the memory that is
 /// reserved for them.
-async fn best(
+pub(super) async fn best(
     asker: &Asker,
     plan: Plan,
     limit: usize,
@@ -69,41 +69,12 @@ async fn best(
     Ok((ranks.collect(), stats, reserved))
 }
 
-/// Traces that come into question for a condition on whole traces, and the memory that is reserved for them.
-#[derive(Default)]
-pub(super) struct Candidates {
-    pub found: Vec<FoundTrace>,
-    pub stats: ScanStats,
-    pub reserved: Vec<Reserved>,
-}
-
-/// Reads the `limit` best of them, to be judged here.
-pub(super) async fn candidates(
-    asker: &Asker,
-    plan: &Plan,
-    limit: usize,
-    order: Order,
-    extent: Extent,
-) -> Result<Candidates, QueryError> {
-    let asked = Plan {
-        filter: plan.candidates().into_owned(),
-        shape: Shape::Search { limit, order },
-        ..plan.clone()
-    };
-    let (inner, pieces) = asker.inner();
-    let read = search(inner, asked.clone(), limit, order, extent);
-    let (read, merged) = tokio::join!(read, merged(&asked, pieces));
-    let (all, reserved) = merged?;
-    read?;
-    Ok(match all {
-        Answer::Traces { found, stats } => Candidates { found, stats, reserved },
-        _ => Candidates::default(),
-    })
-}
-
 /// The parts of an answer as one, with the memory that is reserved for them. Where one has failed, nobody waits for the others to be
 /// taken: `pieces` is dropped.
-async fn merged(plan: &Plan, mut pieces: mpsc::Receiver<Piece>) -> Result<(Answer, Vec<Reserved>), QueryError> {
+pub(super) async fn merged(
+    plan: &Plan,
+    mut pieces: mpsc::Receiver<Piece>,
+) -> Result<(Answer, Vec<Reserved>), QueryError> {
     let (mut all, mut reserved) = (Answer::empty_for(plan), Vec::new());
     while let Some(piece) = pieces.recv().await {
         all.merge(piece.answer?);
@@ -122,7 +93,7 @@ pub(super) fn slots_of(ids: &[TraceId], slots: u16) -> SlotSet {
 
 impl Asker {
     /// For a part of the query, whose answer is not handed on as it is.
-    fn inner(&self) -> (Self, mpsc::Receiver<Piece>) {
+    pub(super) fn inner(&self) -> (Self, mpsc::Receiver<Piece>) {
         let (sender, receiver) = mpsc::channel(WAITING);
         let mut inner = self.clone();
         inner.out.sender = sender;

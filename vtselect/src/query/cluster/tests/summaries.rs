@@ -105,3 +105,30 @@ async fn another_node_judges_what_a_lost_one_was_asked_for() {
     bench.cluster.fail(1, Fault::Refuses);
     check(&bench, 7).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn traces_that_no_node_has_whole_need_not_fit_into_memory_together() {
+    const TRACES: u64 = 3_000;
+    let mut bench = Bench::new(Cluster::new(2, 2, |_, epoch| vec![u64::from(epoch)]));
+    for trace in 0..TRACES {
+        // Only the oldest traces match, so a search has to read all others first.
+        let spans = if trace < 10 { 5 } else { 6 };
+        for at in 0..spans {
+            let span = span(trace, at);
+            bench.cluster.store(at as u32 % 2 + 1, &span);
+            bench.spans.push(span);
+        }
+    }
+    let everything = bench.expected(&search(usize::MAX));
+    let memory_limit = crate::query::cluster::weight::of_answer(&everything) / 2;
+    let ask = async |plan: &Plan| {
+        let context = QueryContext::new(Duration::from_secs(60), memory_limit);
+        collect(&bench.source, plan.clone(), context).await.unwrap()
+    };
+
+    let summaries = five_spans(7);
+    let answer = ask(&summaries).await;
+    assert_eq!(found(&answer).len(), 7);
+    assert_eq!(found(&answer), found(&bench.expected(&summaries)));
+    assert_eq!(counted(&ask(&groups_of_five_spans()).await), 10);
+}
