@@ -2,7 +2,7 @@
 
 import { rows } from '../shared/api.js';
 import { get } from '../shared/address.js';
-import { readDuration, writeDuration } from '../shared/format.js';
+import { counted, readDuration, writeDuration } from '../shared/format.js';
 import { all } from '../shared/logsql.js';
 import { addressed, iso, range, times } from '../shared/time.js';
 import { filter } from '../filter/bar.js';
@@ -101,4 +101,18 @@ export async function selected(asked, select = asked.select) {
 /** What lists show: the selection where there is one, and what a value of "What differs" adds. @param {Question} asked */
 export async function narrowed(asked) {
   return all(asked.filter, await selected(asked), asked.only);
+}
+
+/** Counting distinct traces takes memory for each one, so the count stops here. */
+const MAX_COUNTED_TRACES = 1_000_000;
+
+/** How many traces have a span that `query` matches. @param {string} query @param {Question} asked @param {AbortSignal} signal */
+export async function countTraces(query, asked, signal) {
+  const found = await rows(`${query} | stats count_uniq(trace_id) limit ${MAX_COUNTED_TRACES} traces`, times(asked.range), { signal });
+  return Number(found.rows[0]?.traces ?? 0);
+}
+
+/** `214 traces`, or `at least 1,000,000 traces`. @param {number} traces A result of `countTraces` */
+export function describeTraceCount(traces) {
+  return `${traces >= MAX_COUNTED_TRACES ? 'at least ' : ''}${counted(traces, 'trace')}`;
 }

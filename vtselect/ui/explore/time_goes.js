@@ -1,6 +1,6 @@
 // The tab Where time goes: the critical paths of the first traces of the list by operation, beside those of usual traces.
 
-import { json, rows } from '../shared/api.js';
+import { json } from '../shared/api.js';
 import { change, get, link } from '../shared/address.js';
 import { place } from '../shared/colour.js';
 import { fill, make } from '../shared/dom.js';
@@ -13,7 +13,7 @@ import { times } from '../shared/time.js';
 import { copyQuery } from '../shared/copy_query.js';
 import { numeric, table } from '../shared/table.js';
 import { nothing } from './nothing.js';
-import { narrowed, selected } from './question.js';
+import { countTraces, describeTraceCount, narrowed, selected } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
 /** @typedef {import('./types.js').TimeGoes & { order: string, all: number, partial: boolean }} Found `all`: the traces of the list */
@@ -38,9 +38,9 @@ async function read(asked, signal) {
   const selection = all(await selected(asked), asked.only);
   const [{ value, partial }, listed] = await Promise.all([
     json('logsql/time_goes', { query: asked.filter, selection, order, ...times(asked.range) }, { signal }),
-    rows(`${await narrowed(asked)} | stats count_uniq(trace_id) traces`, times(asked.range), { signal }),
+    countTraces(await narrowed(asked), asked, signal),
   ]);
-  return { ...value, order, all: Number(listed.rows[0]?.traces ?? 0), partial };
+  return { ...value, order, all: listed, partial };
 }
 
 /** @param {HTMLElement} body @param {Question} asked @param {Found} found @param {AbortSignal} signal */
@@ -58,7 +58,7 @@ function draw(body, asked, found, signal) {
     make(
       'div',
       { class: 'tab-line second' },
-      `What the ${found.order} ${count(found.traces)} of ${counted(found.all, 'trace')} waited for`,
+      `What the ${found.order} ${count(found.traces)} of ${describeTraceCount(found.all)} waited for`,
       found.usual_traces
         ? `, against ${others} ${found.usual_before ? 'before this time' : 'that are not selected'}.`
         : '. There are none to compare them with.',

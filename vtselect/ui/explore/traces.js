@@ -1,6 +1,6 @@
 // The tab Traces: newest or slowest first, with the services of each and what matched.
 
-import { json, rows } from '../shared/api.js';
+import { json } from '../shared/api.js';
 import { change, get, link, listed, several } from '../shared/address.js';
 import { places } from '../shared/colour.js';
 import { beside, fill, icon, make } from '../shared/dom.js';
@@ -15,7 +15,7 @@ import { label, shownValue } from '../filter/fields.js';
 import { copyQuery } from '../shared/copy_query.js';
 import { titles } from '../shared/table.js';
 import { nothing } from './nothing.js';
-import { narrowed } from './question.js';
+import { countTraces, describeTraceCount, narrowed } from './question.js';
 
 /** @typedef {import('./question.js').Question} Question */
 /** @typedef {import('./types.js').ListedTrace} Listed */
@@ -55,7 +55,7 @@ class List {
   /** @type {Set<string>} Traces to compare */
   #ticked = new Set();
   #shown = 0;
-  #total = '';
+  #total = 0;
   #longest = 1;
 
   /** @param {HTMLElement} head @param {Question} asked @param {AbortSignal} signal */
@@ -81,10 +81,7 @@ class List {
   /** The number comes later: the list need not wait for it. @param {string} query @param {AbortSignal} signal */
   async #count(query, signal) {
     try {
-      const {
-        rows: [row],
-      } = await rows(`${query} | stats count_uniq(trace_id) traces`, times(this.asked.range), { signal });
-      this.#total = row?.traces ?? '';
+      this.#total = await countTraces(query, this.asked, signal);
       if (this.#shown) this.#drawHead();
     } catch {
       // The list is good without it.
@@ -132,13 +129,12 @@ class List {
 
   #drawHead() {
     const [a, b] = [...this.#ticked];
-    const total = Number(this.#total);
     fill(
       this.head,
       make(
         'span',
         { class: 'second' },
-        total > this.#shown ? `${count(this.#shown)} of ${counted(total, 'trace')}` : counted(this.#shown, 'trace'),
+        this.#total > this.#shown ? `${count(this.#shown)} of ${describeTraceCount(this.#total)}` : counted(this.#shown, 'trace'),
       ),
       this.asked.only &&
         make(
