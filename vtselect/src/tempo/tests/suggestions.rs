@@ -91,6 +91,14 @@ async fn storage_may_stop_only_where_some_values_are_enough() {
 }
 
 #[tokio::test]
+async fn the_limit_of_a_subquery_does_not_stop_a_later_one() {
+    let query = "*|union+(*|field_values+name+limit+50)|union+(*|stats+by+(name)+count())".replace('|', "%7C");
+    let sent = queries(&format!("logsql/query?query={query}")).await;
+    let hints: Vec<Option<usize>> = sent.iter().map(|query| query.enough_groups).collect();
+    assert_eq!(hints, [None, Some(400), None]);
+}
+
+#[tokio::test]
 async fn promql_looks_up_attributes_in_its_own_time_range() {
     let expression = "sum+by+(http_route)(rate(traces_spanmetrics_calls_total%5B5m%5D))";
     let all = queries(&format!("prometheus/api/v1/query?query={expression}&time=1000000")).await;
