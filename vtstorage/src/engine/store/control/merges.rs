@@ -48,6 +48,8 @@ struct MergeQueue {
     /// Blocks that could not be merged: not tried again until a forced merge
     failed: BTreeSet<BlockId>,
     forced: Vec<Waiting>,
+    /// By partition: how much its chunk files exceeded its blocks after the last compaction
+    file_overhead: BTreeMap<u32, u64>,
     /// There will be no more merges
     ended: bool,
 }
@@ -130,6 +132,15 @@ impl MergeControl {
         }
         state.plan_days(&heads.partitions(), &[task.day].into());
         !state.tasks.is_empty()
+    }
+
+    /// The bytes in the chunk files of a partition that its last compaction could not reclaim.
+    pub(crate) fn file_overhead(&self, day: u32) -> u64 {
+        self.state.lock().file_overhead.get(&day).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn set_file_overhead(&self, day: u32, bytes: u64) {
+        self.state.lock().file_overhead.insert(day, bytes);
     }
 
     /// No merge runs any more.

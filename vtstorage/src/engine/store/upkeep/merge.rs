@@ -22,10 +22,10 @@ const IDLE: Duration = Duration::from_secs(60);
 const SMALL_DAY: u64 = 64 << 20;
 const WORTH_RECLAIMING: u64 = 64 << 10;
 
-/// The same limits for partitions up to 1 GiB. In larger ones, the garbage that waits for RocksDB's next compaction is a small share
-/// of the partition.
-const MEDIUM_DAY: u64 = 1 << 30;
-const WORTH_RECLAIMING_IN_MEDIUM_DAY: u64 = 16 << 20;
+/// A larger partition is rewritten when its garbage is this fraction of its blocks, and at least [`MIN_GARBAGE`]. So no more than
+/// eight bytes are copied for each byte that is reclaimed.
+const BLOCK_BYTES_PER_GARBAGE_BYTE: u64 = 8;
+const MIN_GARBAGE: u64 = 16 << 20;
 
 impl StoreInner {
     /// The merge thread.
@@ -80,17 +80,32 @@ impl StoreInner {
         outcome
     }
 
-    /// Has RocksDB rewrite the files of a day that hold much more than its blocks. By itself it waits for more files, which a
-    /// quiet day does not get: and where text repeats, each input of a merge was nearly as large as the result.
+    /// Compacts a partition whose files hold much more than its blocks. RocksDB does not do that by itself in two cases. A quiet
+    /// partition gets too few files to trigger a compaction. And when merges lag behind ingestion, their inputs have already sunk
+    /// to a level that the small files of deletions do not reach.
     fn reclaim_merged(&self, partition: &Partition) -> Result<(), StorageError> {
-        let files = self.rocks.family_size(&partition.chunks);
-        let of_blocks = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
-        let blocks = self.heads.partitions().get(&partition.day).map_or(files, of_blocks);
-        if !is_worth_reclaiming(files, blocks) || self.damages.is_suspect() || self.damages.spares(partition.day) {
+        let (files, blocks) = self.chunk_sizes(partition);
+        // Without this, a partition of many tiny chunks would be rewritten after every merge, for its keys alone.
+        let needed = blocks + self.merges.file_overhead(partition.day);
+        if !is_worth_reclaiming(files, needed) || self.damages.is_suspect() || self.damages.spares(partition.day) {
             return Ok(());
         }
         self.purge()?;
-        self.rocks.scour(&partition.chunks)
+        self.rocks.scour(&partition.chunks)?;
+        let (files, blocks) = self.chunk_sizes(partition);
+        if files > SMALL_DAY {
+            self.merges
+                .set_file_overhead(partition.day, files.saturating_sub(blocks));
+        }
+        Ok(())
+    }
+
+    /// The bytes of a partition's chunk files, and those of its live chunks.
+    fn chunk_sizes(&self, partition: &Partition) -> (u64, u64) {
+        let files = self.rocks.family_size(&partition.chunks);
+        let of_blocks = |view: &Arc<PartitionView>| view.chunk_bytes.values().copied().map(u64::from).sum::<u64>();
+        let blocks = self.heads.partitions().get(&partition.day).map_or(files, of_blocks);
+        (files, blocks)
     }
 
     /// Puts damaged blocks aside. Whether one of these was.
@@ -151,8 +166,7 @@ impl StoreInner {
 fn is_worth_reclaiming(files: u64, blocks: u64) -> bool {
     let garbage = files.saturating_sub(blocks);
     let in_small_day = files <= SMALL_DAY && garbage >= (blocks / 2).max(WORTH_RECLAIMING);
-    let in_medium_day = files <= MEDIUM_DAY && garbage >= (blocks / 16).max(WORTH_RECLAIMING_IN_MEDIUM_DAY);
-    in_small_day || in_medium_day
+    in_small_day || garbage >= (blocks / BLOCK_BYTES_PER_GARBAGE_BYTE).max(MIN_GARBAGE)
 }
 
 #[cfg(test)]
@@ -165,7 +179,7 @@ mod tests {
             |blocks_mib: u64, garbage_mib: u64| is_worth_reclaiming((blocks_mib + garbage_mib) << 20, blocks_mib << 20);
         assert!(is_worth(4, 2) && !is_worth(4, 1));
         assert!(is_worth(100, 16) && !is_worth(100, 15));
-        assert!(is_worth(640, 40) && !is_worth(640, 39));
-        assert!(!is_worth(30_000, 48));
+        assert!(is_worth(640, 80) && !is_worth(640, 79));
+        assert!(is_worth(30_000, 3_750) && !is_worth(30_000, 48));
     }
 }
