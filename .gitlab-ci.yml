@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. docs/releasing.md tells how to check the signatures.
+# Publishes a release when its tag is pushed. docs/internals/releasing.md tells how to check the signatures.
 workflow:
   rules:
     - if: $CI_COMMIT_TAG =~ /^v/

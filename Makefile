@@ -7,7 +7,7 @@ in_env := scripts/with-env.sh
 
 quick := $(CARGO_TARGET_DIR)/quick
 
-# Of `release`; docs/releasing.md explains them.
+# Of `release`; docs/internals/releasing.md explains them.
 OUT = dist
 REGISTRY =
 TAG =

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the figures of docs/performance.md and docs/sizing.md with scripts/bench-cluster.sh, one setup after the other.
+# Measures the figures of docs/reference/performance.md and docs/operate/sizing.md with scripts/bench-cluster.sh, one setup after the other.
 #
 #   [SPANS=5000000] [RUNS=15] scripts/bench-report.sh [single] [traffic] [cluster] [twelve]
 #

@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. docs/releasing.md tells how to check the signatures.
+# Publishes a release when its tag is pushed. docs/internals/releasing.md tells how to check the signatures.
 name: release
 
 on:

@@ -166,7 +166,7 @@ def readme(chart: pathlib.Path, text: str, values: Json) -> str:
 
 {head}
 
-There is no published image yet: [make one](../../../docs/releasing.md), and push it to your registry.
+There is no published image yet: [make one](../../../docs/internals/releasing.md), and push it to your registry.
 
 ```sh
 make release REGISTRY=registry.example
@@ -174,7 +174,7 @@ docker load -i dist/vt-{about["appVersion"]}-image-amd64.tar && docker push regi
 helm install traces deploy/helm/{about["name"]} --namespace tracing --create-namespace --set global.image.registry=registry.example
 ```
 
-[Kubernetes](../../../docs/kubernetes.md) describes how to run it.
+[Kubernetes](../../../docs/operate/kubernetes.md) describes how to run it.
 
 ## Values
 

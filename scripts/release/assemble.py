@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Makes all files of a release from programs that are built already. docs/releasing.md lists them.
+"""Makes all files of a release from programs that are built already. docs/internals/releasing.md lists them.
 
 The same programs, checkout and Debian packages give the same bytes. All files have the time SOURCE_DATE_EPOCH, by default that of the
 last commit.

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from archives import DIRECTORY, Entry
 
 USER = 1000
-# What the charts' scripts, the compose file and docs/backup.md run, and what one needs to look around.
+# What the charts' scripts, the compose file and docs/operate/backup.md run, and what one needs to look around.
 TOOLS = ["base64", "bash", "cat", "df", "du", "getent", "grep", "head", "ls", "mkdir", "rm", "sed", "seq", "sleep", "tar", "tr"]
 # Not /etc/ssl/certs, which also has the authorities that somebody has added to this machine.
 AUTHORITIES = pathlib.Path("/usr/share/ca-certificates/mozilla")

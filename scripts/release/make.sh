@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # make.sh FOLDER [REGISTRY [TAG]]: compiles the commit that is checked out, and has assemble.py make a release of it in FOLDER. This is
-# `make release`; docs/releasing.md tells the rest. Runs under with-env.sh.
+# `make release`; docs/internals/releasing.md tells the rest. Runs under with-env.sh.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

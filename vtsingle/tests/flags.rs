@@ -1,4 +1,4 @@
-//! The table in `docs/flags.md` is the one that the flags' definitions make. `UPDATE_FLAGS=1` writes it anew.
+//! The table in `docs/reference/flags.md` is the one that the flags' definitions make. `UPDATE_FLAGS=1` writes it anew.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a helper of tests")]
 
 use common::config::{FLAGS_OF_SERVERS, FlagTable, flag_names};
@@ -8,7 +8,7 @@ use vtselect::node::SelectNodeConfig;
 use vtsingle::SingleConfig;
 use vtstorage::node::StorageNodeConfig;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/flags.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/flags.md");
 const BEGIN: &str = "<!-- generated, see vtsingle/tests/flags.rs -->\n\n";
 
 #[test]

@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn what_is_to_be_used_instead_exists() {
-        let flags = include_str!("../../../docs/flags.md");
+        let flags = include_str!("../../../docs/reference/flags.md");
         for (other, instead) in INSTEAD {
             let named = instead.split("--").skip(1);
             for flag in named.filter_map(|rest| rest.split([' ', ',', ';']).next()) {

@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn all_of_them_exist() {
-        let documented = include_str!("../../../docs/flags.md");
+        let documented = include_str!("../../../docs/reference/flags.md");
         for name in NEEDS.iter().flat_map(|(flags, needs)| flags.iter().chain(*needs)) {
             assert!(documented.contains(&format!("`--{name}`")), "{name}");
         }

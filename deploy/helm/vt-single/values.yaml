@@ -28,13 +28,13 @@ tls:
   secretName: ""
 
 auth:
-  # -- Secret with `auth.toml`, a file with users and their rights (docs/security.md). Its list `open` must contain `health`, and also `metrics` if
+  # -- Secret with `auth.toml`, a file with users and their rights (docs/security/users-rbac.md). Its list `open` must contain `health`, and also `metrics` if
   # Prometheus has no credentials. Default: everyone may do everything
   secretName: ""
-  # -- Users with a password or a token, instead of `secretName`: objects with the keys of `[[user]]` (docs/security.md). The chart writes the file out
+  # -- Users with a password or a token, instead of `secretName`: objects with the keys of `[[user]]` (docs/security/users-rbac.md). The chart writes the file out
   # of these, `providers` and `grants`. A change restarts no pod
   users: []
-  # -- Providers of OpenID Connect (docs/providers.md): objects with the keys of `[[provider]]`. Beside these, `clientSecretRef` names the `name` and
+  # -- Providers of OpenID Connect (docs/security/sso-providers.md): objects with the keys of `[[provider]]`. Beside these, `clientSecretRef` names the `name` and
   # `key` of a Secret with the client secret, and `caCertificate` is the provider's authority in PEM
   providers: []
   # -- Which claims give which rights in which tenants: objects with the keys of `[[grant]]`
@@ -45,21 +45,21 @@ auth:
   openMetrics: true
 
 audit:
-  # -- Where the audit log goes (docs/audit.md): `stdout`, or a file on a volume. Default: there is none
+  # -- Where the audit log goes (docs/security/audit.md): `stdout`, or a file on a volume. Default: there is none
   log: ""
   # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. Behind them the log has the client that `X-Forwarded-For` names
   trustedProxies: []
 
 tenants:
-  # -- Names and limits of tenants in TOML (docs/security.md). A change restarts no pod
+  # -- Names and limits of tenants in TOML (docs/security/users-rbac.md). A change restarts no pod
   config: ""
 
 prices:
-  # -- Prices of language models in TOML (docs/genai.md). A change restarts no pod
+  # -- Prices of language models in TOML (docs/query/llm-observability.md). A change restarts no pod
   config: ""
 
 usage:
-  # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/usage.md), such as `0.08`. Default: bytes only
+  # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/data/usage.md), such as `0.08`. Default: bytes only
   gigabytePrice: ""
   # -- The same of a gigabyte in the bucket, such as `0.023`
   bucketGigabytePrice: ""
@@ -67,14 +67,14 @@ usage:
   currency: ""
 
 mask:
-  # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/privacy.md), such as `builtin = "all"`. A change restarts no
+  # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/data/erasure-gdpr.md), such as `builtin = "all"`. A change restarts no
   # pod. Default: nothing is masked
   rules: ""
   # -- Secret with `key`, a text of at least 16 characters. Required by rules that hash
   hashKeySecretName: ""
 
 bucket:
-  # -- Old days move to this bucket (docs/bucket.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
+  # -- Old days move to this bucket (docs/data/tiered-storage.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
   # the disks
   url: ""
   # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`. Set `server.retentionPeriod` higher:
@@ -84,7 +84,7 @@ bucket:
   endpoint: ""
   # -- Region of an S3 bucket
   region: ""
-  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/bucket-stores.md). Default: the identity of the pod, which
+  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the identity of the pod, which
   # `serviceAccount.annotations` give it
   secretName: ""
   # -- Folder in the bucket that a lost installation wrote. Its days are read, and not changed before `vtctl bucket take-over`

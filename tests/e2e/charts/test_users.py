@@ -1,5 +1,5 @@
 """Users, providers and the audit log of values: what the charts make of them, and a sign-in across the two select nodes of the default
-chart with the values of docs/providers.md."""
+chart with the values of docs/security/sso-providers.md."""
 
 import base64
 import hashlib
@@ -29,7 +29,7 @@ SHA256_INFO = bytes.fromhex("3031300d060960864801650304020105000420")
 
 def documented():
     """The values of the manual, with digests where it has placeholders."""
-    text = re.findall(r"```yaml\n(.*?)```", (HELM.parents[1] / "docs" / "providers.md").read_text(), re.DOTALL)[-1]
+    text = re.findall(r"```yaml\n(.*?)```", (HELM.parents[1] / "docs" / "security" / "sso-providers.md").read_text(), re.DOTALL)[-1]
     return yaml.safe_load(
         re.sub(r"SHA-256 OF THE (\w+) TOKEN", lambda found: hashlib.sha256(found[1].encode()).hexdigest(), text)
     )

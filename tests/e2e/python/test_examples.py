@@ -1,4 +1,4 @@
-"""What a newcomer copies from the README and from docs/sending.md works as it stands there, but for addresses."""
+"""What a newcomer copies from the README and from docs/ingest/sending.md works as it stands there, but for addresses."""
 
 import re
 import subprocess
@@ -44,7 +44,7 @@ def test_the_readmes_environment(backend, protocol):
 
 
 def test_the_guides_program(backend):
-    program = example("docs/sending.md", "python", "OTLPSpanExporter").replace("localhost:4317", backend.grpc)
+    program = example("docs/ingest/sending.md", "python", "OTLPSpanExporter").replace("localhost:4317", backend.grpc)
     done = run([sys.executable, "-c"], program.replace('"shop"', '"shop-in-python"'))
     assert not done.stderr
     assert backend.operations("shop-in-python") == {("GET /cart", "internal")}

@@ -125,7 +125,7 @@ impl Load {
     }
 
     /// From now on spans may move between storage nodes: those of a request that goes to another insert node meanwhile may be
-    /// stored under both placements, and count twice (`docs/sending.md`, limits).
+    /// stored under both placements, and count twice (`docs/ingest/sending.md`, limits).
     pub fn expect_moves(&self) {
         self.placement_changes.store(true, Ordering::SeqCst);
     }

@@ -32,7 +32,7 @@ fn disks_that_are_replaced_one_after_the_other_lose_nothing() {
     let _turn = under_load::turn();
     let mut cluster = layout().start();
     let load = under_load::load(60);
-    let manual = Document::open("disaster-recovery.md");
+    let manual = Document::open("operate/disaster-recovery.md");
     let before = manual.commands("Before anything is taken away");
     let replaced = manual.commands("A storage node's disk");
     under_load::store(&cluster, &load, 200);
@@ -55,7 +55,7 @@ fn the_others_take_the_place_of_a_node_that_does_not_come_back() {
     let _turn = under_load::turn();
     let mut cluster = layout().start();
     let load = under_load::load(61);
-    let manual = Document::open("disaster-recovery.md");
+    let manual = Document::open("operate/disaster-recovery.md");
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
         load.wait_for_acknowledged(100);
@@ -79,7 +79,7 @@ fn the_disk_of_the_only_voter_is_replaced() {
     let two = Layout { storage: 2, ..layout() };
     let mut cluster = two.start();
     let load = under_load::load(63);
-    let manual = Document::open("disaster-recovery.md");
+    let manual = Document::open("operate/disaster-recovery.md");
     let commands = manual.commands("The disks of most voters");
     let insert = cluster.insert_urls();
     // Nothing can be counted while no node is there: so there is no load meanwhile.
@@ -104,7 +104,7 @@ fn the_disk_of_the_only_voter_is_replaced() {
 fn what_is_stored_after_two_of_three_disks_are_lost_stays() {
     let _turn = under_load::turn();
     let mut cluster = layout().start();
-    let manual = Document::open("disaster-recovery.md");
+    let manual = Document::open("operate/disaster-recovery.md");
     let commands = manual.commands("The disks of most voters");
     let insert = cluster.insert_urls();
     under_load::load(64).run(0, &insert[0], 50);
@@ -139,7 +139,7 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
     let layout: Layout = layout();
     let mut cluster = layout.clone().start();
     let load = under_load::load(62);
-    let manual = Document::open("operations.md");
+    let manual = Document::open("operate/cluster.md");
     under_load::store(&cluster, &load, 200);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();

@@ -467,7 +467,7 @@ fn browsers_ask_without_credentials_what_a_page_may_do() {
 
 #[tokio::test]
 async fn the_files_in_the_documentation_are_good() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/users-rbac.md");
     let page = fs::read_to_string(page).unwrap();
     let blocks: Vec<&str> = page
         .split("```toml\n")
@@ -498,7 +498,7 @@ async fn the_files_in_the_documentation_are_good() {
 
 #[tokio::test]
 async fn the_examples_of_providers_are_taken() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/providers.md")).unwrap();
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sso-providers.md")).unwrap();
     let blocks = page.split("```toml\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(examples.len(), 3);

@@ -22,14 +22,14 @@ fn snapshot(node: &Server, name: &str) -> Value {
 
 /// What the manual has below a heading: the commands that create a snapshot, list all, and delete it.
 fn manual(heading: &str) -> [String; 3] {
-    let commands = Document::open("backup.md").commands(heading).concat();
+    let commands = Document::open("operate/backup.md").commands(heading).concat();
     let lines: Vec<String> = commands.lines().map(str::to_owned).collect();
     lines.try_into().expect("three commands")
 }
 
 /// The flag by which the manual restores a single node, with the backup in `path`.
 fn restoring_from(path: &Path) -> String {
-    let commands = Document::open("backup.md").commands("Restore").concat();
+    let commands = Document::open("operate/backup.md").commands("Restore").concat();
     let flag = commands.split_whitespace().find(|word| word.contains("restoreFrom="));
     let flag = flag.expect("a flag with a backup");
     assert!(flag.ends_with("=/backup/monday"), "{flag}");

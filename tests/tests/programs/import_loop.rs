@@ -7,7 +7,7 @@ use tests::sample;
 #[test]
 fn the_import_loop_reports_rejected_spans() {
     let server = Options::default().start();
-    let import = Document::open("export.md").commands("OTLP").concat();
+    let import = Document::open("query/export.md").commands("OTLP").concat();
     let import = import.replace("localhost:10428", "$NODE");
     let exit_status = |request: &serde_json::Value| {
         let commands = format!("echo '{request}' >spans-2026-12-20.jsonl\nset +e\n{import}echo \"status $?\"");

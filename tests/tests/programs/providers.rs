@@ -365,7 +365,7 @@ fn a_select_node_ends_the_sign_in_that_another_began() {
 
 #[tokio::test]
 async fn the_examples_of_the_manual_are_taken() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/signin.md")).unwrap();
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sso.md")).unwrap();
     let blocks = page.split("```toml\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() > 3);

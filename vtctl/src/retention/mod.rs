@@ -35,7 +35,7 @@ enum RetentionAction {
     Rules,
     /// Say what the rules of a file would keep and save of a stored day. Changes nothing
     Try {
-        /// In TOML: see docs/keeping.md
+        /// In TOML: see docs/data/downsampling.md
         file: PathBuf,
         /// Such as 2026-12-20. Default: the newest whole day that is over
         #[arg(long, value_name = "DAY")]

@@ -1,5 +1,5 @@
 //! The table of dialects: what instrumentations call the same things. A new one is an entry of [`DIALECTS`], and a column of the table in
-//! `docs/genai.md`.
+//! `docs/query/llm-observability.md`.
 
 /// Keys of attributes of a span.
 pub(super) type Keys = &'static [&'static str];

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 /// What the names of all fields begin with.
 pub const PREFIX: &str = "genai:";
 
-/// Something that all dialects say of a span. `docs/genai.md` has the meaning of each.
+/// Something that all dialects say of a span. `docs/query/llm-observability.md` has the meaning of each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Field {
     Operation,

@@ -262,7 +262,7 @@ fn mistakes_in_prices_are_named() {
 
 #[test]
 fn the_manual_has_each_field_and_each_key() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/genai.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/query/llm-observability.md")).unwrap();
     for (place, field) in Field::ALL.into_iter().enumerate() {
         assert_eq!(field as usize, place);
         assert!(manual.contains(&format!("`{}`", field.name())), "{field:?}");

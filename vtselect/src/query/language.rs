@@ -57,7 +57,7 @@ impl Language {
             Self::PromQl => {
                 "this looks like PromQL, which is asked at /select/prometheus, in Grafana by a data source of the type Prometheus"
             }
-            Self::Sql => "this looks like SQL, which is not spoken here: see docs/logsql.md and docs/traceql.md",
+            Self::Sql => "this looks like SQL, which is not spoken here: see docs/query/logsql.md and docs/query/traceql.md",
         }
     }
 }

@@ -400,7 +400,7 @@ fn single(number: u8, service: &str, minutes: u64, links: &[u8]) -> Span {
 
 #[tokio::test]
 async fn the_queries_of_the_documentation_can_be_answered() {
-    let page = include_str!("../../../docs/traceql.md");
+    let page = include_str!("../../../docs/query/traceql.md");
     let rows = page
         .lines()
         .filter_map(|line| line.strip_suffix("` |")?.split_once(" | `{"));

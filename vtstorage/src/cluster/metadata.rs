@@ -28,7 +28,7 @@ pub(crate) fn open(path: &Path, reserve: Arc<Reserve>) -> io::Result<RocksDisk> 
     Err(io::Error::other(format!(
         "{}: the cluster's metadata is damaged ({damage}). This node may have forgotten whom it voted for, and must not vote \
          again. Empty its --storageDataPath and start it: it comes back as a new node and is filled from the others. \
-         See docs/disaster-recovery.md",
+         See docs/operate/disaster-recovery.md",
         path.display()
     )))
 }

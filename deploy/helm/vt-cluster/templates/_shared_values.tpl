@@ -197,7 +197,7 @@ only where there is none of this name */}}
 {{- end -}}
 {{- range dig "spec" "volumeClaimTemplates" (list) .live -}}
 {{- if ne (toString .spec.resources.requests.storage) (toString $values.persistentVolume.size) -}}
-{{- $idle = append $idle (printf "%s.persistentVolume.size: volumes have %s, see docs/kubernetes.md" $.name .spec.resources.requests.storage) -}}
+{{- $idle = append $idle (printf "%s.persistentVolume.size: volumes have %s, see docs/operate/kubernetes.md" $.name .spec.resources.requests.storage) -}}
 {{- end -}}
 {{- $class := default "" .spec.storageClassName -}}
 {{- if ne $class ($values.persistentVolume.storageClassName | default "" | trimAll "-") -}}

@@ -2,7 +2,7 @@
 {{/* Volumes of pods. Components that keep data have "live" beside root and name: their StatefulSet as it runs, or an empty object. */}}
 
 {{/* The StatefulSet of a component as it runs, as YAML; or what its first pod says of it, where somebody has deleted it around its pods to give
-them other volumes (docs/kubernetes.md). Nothing in a first installation, and where Helm does not ask the Kubernetes cluster: `helm template` and
+them other volumes (docs/operate/kubernetes.md). Nothing in a first installation, and where Helm does not ask the Kubernetes cluster: `helm template` and
 Argo CD. Pods are asked for only where there can be some, as not everybody who may install may see them */}}
 {{- define "vt.live" -}}
 {{- $name := include "vt.component" . -}}

@@ -30,10 +30,10 @@
 {{- end }}
 {{- end }}
 {{- if and $storage.enabled (include "vt.storage.changesTls" .) }}
-{{- $wrong = append $wrong "TLS cannot be turned on or off while several storage nodes run: those with it and those without would not reach each other. docs/security.md tells how it is done" }}
+{{- $wrong = append $wrong "TLS cannot be turned on or off while several storage nodes run: those with it and those without would not reach each other. docs/security/users-rbac.md tells how it is done" }}
 {{- end }}
 {{- if and $storage.enabled (include "vt.cluster.changesSecret" .) }}
-{{- $wrong = append $wrong "cluster.secretName names another secret than storage nodes run with: they would refuse those that have it. Begin with a copy, and change that (docs/security.md)" }}
+{{- $wrong = append $wrong "cluster.secretName names another secret than storage nodes run with: they would refuse those that have it. Begin with a copy, and change that (docs/security/users-rbac.md)" }}
 {{- end }}
 {{- if and .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
 {{- $wrong = append $wrong "auth.secretName needs auth.operatorSecretName: the token of the user that drains storage nodes" }}
@@ -42,7 +42,7 @@
 {{- $hasOperator := false }}
 {{- range .Values.auth.users }}{{ if and .token_sha256 (has "admin" .rights) }}{{ $hasOperator = true }}{{ end }}{{ end }}
 {{- if not (and $hasOperator .Values.auth.operatorSecretName) }}
-{{- $wrong = append $wrong "storage nodes are drained by a user: auth.users needs one with the right admin and a token_sha256, and auth.operatorSecretName a Secret with that token (docs/providers.md)" }}
+{{- $wrong = append $wrong "storage nodes are drained by a user: auth.users needs one with the right admin and a token_sha256, and auth.operatorSecretName a Secret with that token (docs/security/sso-providers.md)" }}
 {{- end }}
 {{- end }}
 {{- if and (include "vt.users.signIn" .) .Values.vtselect.enabled (not (include "vt.cluster.secretName" .)) }}

@@ -66,7 +66,7 @@ async fn examples_hold_in_heads_and_in_blocks() {
 #[test]
 fn the_reference_pages_show_the_examples() {
     for language in LANGUAGES {
-        let name = format!("docs/{language}-reference.md");
+        let name = format!("docs/reference/{language}.md");
         let page = page::written(language, &examples::read(language));
         if std::env::var_os("UPDATE_REFERENCE").is_some() {
             std::fs::write(examples::path(&name), &page).expect("the page is written");

@@ -404,7 +404,7 @@ async fn errors_say_what_was_expected() {
 #[tokio::test]
 async fn the_queries_of_the_documentation_are_answered() {
     let router = router(&shop()).await;
-    let page = include_str!("../../../../docs/traceql.md");
+    let page = include_str!("../../../../docs/query/traceql.md");
     let rows = page
         .lines()
         .filter_map(|line| line.strip_suffix("` |")?.split_once(" | `"));

@@ -87,7 +87,7 @@ fn describe(own: &Backup, mixture: &Mixture) -> String {
         "the snapshots belong to different backups: this node was restored from {own}, but {} from {}.{cause} Empty the \
          --storageDataPath of each node with the wrong snapshot, and restore it from the same backup as the others. If that \
          snapshot is lost, start the node empty and without --storage.restoreFrom: it is filled from the other replicas. If the \
-         nodes are meant to be separate clusters, correct --cluster.peers. See docs/backup.md",
+         nodes are meant to be separate clusters, correct --cluster.peers. See docs/operate/backup.md",
         mixture.addrs.join(", "),
         mixture.backup
     )

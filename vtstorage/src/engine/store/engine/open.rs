@@ -130,7 +130,7 @@ fn hopeless(why: StorageError) -> StorageError {
     match why.is_lasting_damage() {
         true => StorageError::Directory(format!(
             "damaged, so that it cannot be opened: {why}. Where other nodes have copies, empty the directory and start \
-             again: the node is filled from them. Else restore a backup. See docs/disaster-recovery.md"
+             again: the node is filled from them. Else restore a backup. See docs/operate/disaster-recovery.md"
         )),
         false => why,
     }
