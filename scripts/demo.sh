@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Starts vtsingle on a temporary directory, sends sample traces to it, and shows what came back. Stays up until Ctrl-C;
-# with DEMO_EXIT=1 it stops by itself, with a status that says whether all spans came back. Run by `make demo`, which
-# builds the program first.
+# Starts vtsingle in a temporary directory, loads an hour of sample traces, and keeps sending new ones until Ctrl-C.
+# With DEMO_EXIT=1 it exits after the first new trace, and fails unless all spans can be read back. `make demo` builds
+# the binary and runs this script.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -20,60 +20,74 @@ free_port() {
   printf '%s' "$port"
 }
 
+# The history and the live traffic have the same rate, so that the charts have no step.
+seconds_per_order=3
+
+cat >"$dir/prices.toml" <<TOML
+[[model]]
+match = "example-large"
+input = 2.50
+output = 10.00
+TOML
+
 http=$(free_port 10428) grpc=$(free_port 4317)
 base=http://127.0.0.1:$http
-run vtsingle vtsingle --storageDataPath="$dir/data" --httpListenAddr="127.0.0.1:$http" --otlpGRPCListenAddr="127.0.0.1:$grpc"
+run vtsingle vtsingle --storageDataPath="$dir/data" --httpListenAddr="127.0.0.1:$http" --otlpGRPCListenAddr="127.0.0.1:$grpc" \
+  --prices.config="$dir/prices.toml"
 healthy vtsingle "127.0.0.1:$http"
 
-say 'Sending sample traces (OTLP/HTTP, JSON)'
-scripts/sample-traces.sh >"$dir/sample.json"
-printf 'curl -H "Content-Type: application/json" --data-binary @sample.json %s/v1/traces\n' "$base"
-curl -fsS -H 'Content-Type: application/json' --data-binary "@$dir/sample.json" "$base/v1/traces"
-sent=$(grep -o '"spanId":"[0-9a-f]*","parentSpanId"' "$dir/sample.json" | wc -l)
+sent=0
+# send [ARGUMENT of sample-traces.sh]
+send() {
+  scripts/sample-traces.sh "$@" >"$dir/request.json"
+  curl -fsS -o /dev/null -H 'Content-Type: application/json' --data-binary "@$dir/request.json" "$base/v1/traces" || fail 'cannot send spans to vtsingle'
+  sent=$((sent + $(grep -o '"parentSpanId"' "$dir/request.json" | wc -l)))
+  [ -z "${DEMO_EXIT:-}" ] || grep -o '"traceId":"[0-9a-f]*"' "$dir/request.json" | cut -d'"' -f4 >>"$dir/trace-ids"
+}
 
-say 'Services'
-services=$base/select/jaeger/api/services
-printf 'curl %s\n' "$services"
-curl -fsS "$services" | tee "$dir/services.json"
+# expect PATH TEXT: fails unless the response contains the text.
+expect() {
+  [[ $(curl -fsS "$base$1") == *"$2"* ]] || fail "the response to $1 does not contain $2"
+}
 
-say 'The newest trace with an error in "checkout"'
-search="$base/select/jaeger/api/traces?service=checkout&limit=1&tags=%7B%22error%22%3A%22true%22%7D"
-printf "curl '%s'\n" "$search"
-curl -fsS "$search" >"$dir/search.json"
-head -c 1500 "$dir/search.json"
-[ "$(wc -c <"$dir/search.json")" -le 1500 ] || printf ' …'
+# Checks that the sample is stored completely, and that the suggestions below work.
+verify() {
+  local name ids found
+  # 20 trace ids per request.
+  found=$(sort -u "$dir/trace-ids" | sed 's/^/traceID=/' | paste -sd '&&&&&&&&&&&&&&&&&&&\n' \
+    | while read -r ids; do curl -fsS "$base/select/jaeger/api/traces?$ids"; done | grep -o '"operationName"' | wc -l) || true
+  [ "$found" = "$sent" ] || fail "only $found of $sent spans were found by trace id"
+  for name in assistant cart checkout frontend mailer payment; do expect /select/jaeger/api/services "\"$name\""; done
+  expect '/select/jaeger/api/traces?service=checkout&limit=1&tags=%7B%22error%22%3A%22true%22%7D' 'acme-pay: connection refused'
+  expect /ui/ '<base href'
+  expect '/select/logsql/findings?query=*' '"3.1.0"'
+  expect '/select/ui/conversation?id=support-1' retry_payment
+}
 
-# All spans must come back, by search and by trace id.
-spans_of() { grep -o '"operationName"' "$1" | wc -l; }
-came_back=0
-while read -r ids; do
-  curl -fsS "$base/select/jaeger/api/traces?$ids" >"$dir/traces.json" || continue
-  came_back=$((came_back + $(spans_of "$dir/traces.json")))
-done < <(grep -o '"traceId":"[0-9a-f]*","spanId":"[0-9a-f]*","parentSpanId"' "$dir/sample.json" | cut -d'"' -f4 | sort -u | sed 's/^/traceID=/' \
-  | paste -sd '&&&&&&&&&&&&&&&&&&&\n')
+send $((3600 / seconds_per_order))
 
-say "$came_back of $sent spans came back by trace id, $(spans_of "$dir/search.json") by the search"
-ok=1
-[ "$came_back" = "$sent" ] && [ "$(spans_of "$dir/search.json")" -ge 6 ] || ok=
-[[ $(curl -fsS "$base/ui/") == *'<base href'* ]] || { printf 'demo: the web interface is missing\n' >&2; ok=; }
-for name in cart checkout frontend mailer payment; do
-  grep -q "\"$name\"" "$dir/services.json" || { printf 'demo: service %s is missing\n' "$name" >&2; ok=; }
-done
-
+say "vt is running. Open $base/ui/"
 cat <<TEXT
 
-  OTLP/gRPC      127.0.0.1:$grpc
-  OTLP/HTTP      $base/v1/traces
-  Jaeger API     $base/select/jaeger   (as the URL of Grafana's Jaeger data source)
-  Metrics        $base/metrics
-  Flags          $base/flags
-  Data           $dir/data
+It has $sent spans from the last hour of a small shop, and receives a new order every $seconds_per_order seconds.
+
+Three things to try:
+
+  1. Find the cause of an incident. Some orders have been slow or failing for 25 minutes. Which version is responsible?
+     $base/ui/
+  2. Read an LLM agent run: its messages, tokens and cost, and why one of its tools failed.
+     $base/ui/conversation?id=support-1
+  3. Watch new traces arrive.
+     $base/ui/live
+
+Send your own spans to 127.0.0.1:$grpc (OTLP/gRPC) or $base/v1/traces (OTLP/HTTP).
+Connect Grafana with a Tempo data source at $base/select/tempo.
+The tutorial is in docs/start/tutorial.md. Press Ctrl-C to stop vt and delete its data.
 TEXT
 
 if [ -n "${DEMO_EXIT:-}" ]; then
-  [ -n "$ok" ] || fail 'not everything came back'
+  send --live
+  verify
   exit 0
 fi
-say "Look at them: $base/ui/"
-printf 'Since 25 minutes ago, some orders are slow and some fail. What do they have in common? Ctrl-C stops it and removes the data.\n'
-wait "${pids[vtsingle]}" || fail 'vtsingle ended'
+while sleep "$seconds_per_order"; do send --live; done

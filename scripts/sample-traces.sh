@@ -1,13 +1,21 @@
 #!/usr/bin/env bash
-# Prints an OTLP/JSON request with sample traces of the last hour: orders in a small shop, with errors, events and links, and with
-# causes to be found. Since 25 minutes ago, half of the orders meet checkout 3.1.0, whose database is slow, and one of four is
-# refused by acme-pay. One cart of twenty asks for each of its 40 prices alone.
+# Prints an OTLP/JSON request with sample traces: the orders of a small shop, with errors, events, links and an incident to investigate.
+# For the last 25 minutes, half of the orders have been served by checkout 3.1.0, whose database query is slow, and acme-pay has
+# refused one payment in four. One cart in twenty fetches its 40 prices one by one. Five minutes ago, an LLM agent tried to help a customer.
 #
-#   sample-traces.sh [ORDERS]
+#   sample-traces.sh [ORDERS]    the last hour: 400 orders by default, and the agent run
+#   sample-traces.sh --live      one new order, different each time
 set -euo pipefail
 
+orders=${1:-400} live=0 random_seed=7
+if [ "$orders" = --live ]; then orders=1 live=1 random_seed=$RANDOM; fi
+if ! [[ $orders =~ ^[1-9][0-9]*$ ]]; then
+  echo 'usage: sample-traces.sh [ORDERS | --live]' >&2
+  exit 2
+fi
+
 now=$(date +%s%3N)
-exec awk -v orders="${1:-400}" -v now="$now" -v seed="$(printf '%08x' $((now % 0xffffffff)))" '
+exec awk -v orders="$orders" -v live="$live" -v random_seed="$random_seed" -v now="$now" -v seed="$(printf '%08x' $((now % 0xffffffff)))" '
 function text(key, value) { return "{\"key\":\"" key "\",\"value\":{\"stringValue\":\"" value "\"}}" }
 function number(key, value) { return "{\"key\":\"" key "\",\"value\":{\"intValue\":\"" value "\"}}" }
 function double(key, value) { return sprintf("{\"key\":\"%s\",\"value\":{\"doubleValue\":%.2f}}", key, value) }
@@ -30,9 +38,9 @@ function span(service, version, trace, parent, name, kind, start, ms, attributes
 }
 
 # An error status with the event that explains it.
-function failure(at, type, message) {
-  return "\"status\":{\"code\":2,\"message\":\"" message "\"},\"events\":[{\"timeUnixNano\":\"" nanos(at) "\",\"name\":\"exception\",\"attributes\":[" \
-    text("exception.type", type) "," text("exception.message", message) "]}]"
+function failure(at, type, reason) {
+  return "\"status\":{\"code\":2,\"message\":\"" reason "\"},\"events\":[{\"timeUnixNano\":\"" nanos(at) "\",\"name\":\"exception\",\"attributes\":[" \
+    text("exception.type", type) "," text("exception.message", reason) "]}]"
 }
 
 function order(trace, at,   late, version, refused, prices, price, stock, pay, cart_ms, checkout_ms, ms, root, cart, checkout, payment, at_price, i) {
@@ -72,14 +80,69 @@ function mail(trace, to, span_of_order, at,   root) {
   span("mailer", "0.8.3", trace, root, "smtp.send", 3, at + 5, 25, text("server.address", "mail.example"))
 }
 
+# A string attribute that contains JSON, written with backticks for its quotes.
+function json(key, value,   pieces, count, escaped, i) {
+  count = split(value, pieces, "`")
+  escaped = pieces[1]
+  for (i = 2; i <= count; i++) escaped = escaped "\\\"" pieces[i]
+  return text(key, escaped)
+}
+
+# Messages in the format of the OpenTelemetry conventions for generative AI.
+function message(role, part) { return "{`role`:`" role "`,`parts`:[" part "]}" }
+function text_part(content) { return "{`type`:`text`,`content`:`" content "`}" }
+
+# Adds a model call that receives the conversation so far, and appends the reply to `history`.
+function chat(trace, agent, at, ms, input_tokens, output_tokens, part,   reply) {
+  reply = message("assistant", part)
+  span("assistant", "0.4.0", trace, agent, "chat example-large", 3, at, ms, text("gen_ai.operation.name", "chat") "," text("gen_ai.provider.name", "example") "," \
+    text("gen_ai.request.model", "example-large") "," number("gen_ai.usage.input_tokens", input_tokens) "," number("gen_ai.usage.output_tokens", output_tokens) "," \
+    json("gen_ai.system_instructions", "[" text_part("You are the support agent of a shop. Use the tools, and answer briefly.") "]") "," \
+    json("gen_ai.input.messages", "[" history "]") "," json("gen_ai.output.messages", "[" reply "]"))
+  history = history "," reply
+}
+
+function tool_call_part(name, arguments) { return "{`type`:`tool_call`,`id`:`call-" name "`,`name`:`" name "`,`arguments`:" arguments "}" }
+
+# Adds a tool call, appends its result to `history`, and returns the number of its span.
+function tool(trace, agent, at, ms, name, arguments, result, more) {
+  history = history "," message("tool", "{`type`:`tool_call_response`,`id`:`call-" name "`,`response`:" result "}")
+  return span("assistant", "0.4.0", trace, agent, "execute_tool " name, 1, at, ms, text("gen_ai.operation.name", "execute_tool") "," text("gen_ai.tool.name", name) "," \
+    text("gen_ai.tool.call.id", "call-" name) "," json("gen_ai.tool.call.arguments", arguments) "," json("gen_ai.tool.call.result", result), more)
+}
+
+# An agent run with three model calls and two tool calls. The second tool fails because of the incident.
+function agent_run(trace, at,   root, agent, arguments, call, refusal, payment) {
+  root = span("assistant", "0.4.0", trace, 0, "POST /support", 2, at, 1500, text("http.request.method", "POST") "," text("http.route", "/support") "," \
+    number("http.response.status_code", 200) "," text("enduser.id", "user-7"))
+  agent = span("assistant", "0.4.0", trace, root, "invoke_agent support", 1, at + 5, 1490, text("gen_ai.operation.name", "invoke_agent") "," \
+    text("gen_ai.agent.name", "support") "," text("gen_ai.conversation.id", "support-1"))
+  history = message("user", text_part("My order did not go through. Can you try again?"))
+
+  arguments = "{`user`:`user-7`}"
+  chat(trace, agent, at + 10, 380, 412, 18, tool_call_part("get_cart", arguments))
+  call = tool(trace, agent, at + 395, 20, "get_cart", arguments, "{`items`:2,`total`:59.9,`paid`:false}")
+  span("cart", "1.9.0", trace, call, "cart.get", 2, at + 397, 16, number("cart.items", 2) "," bool("cache.hit", 1))
+
+  arguments = "{`user`:`user-7`,`amount`:59.9}"
+  chat(trace, agent, at + 420, 410, 463, 26, tool_call_part("retry_payment", arguments))
+  call = tool(trace, agent, at + 835, 14, "retry_payment", arguments, "{`error`:`payment failed`}", failure(at + 848, "PaymentFailed", "payment failed"))
+  refusal = failure(at + 844, "ConnectionRefused", "acme-pay: connection refused")
+  payment = span("payment", "1.2.7", trace, call, "payment.charge", 2, at + 838, 8, text("payment.provider", "acme-pay") "," number("payment.attempt", 2), refusal)
+  span("payment", "1.2.7", trace, payment, "POST acme-pay", 3, at + 840, 4, text("server.address", "api.acme-pay.example") "," number("server.port", 443), refusal)
+
+  chat(trace, agent, at + 855, 630, 508, 34, text_part("The payment failed again, and you have not been charged. Your two items are still in the cart. Please try again later."))
+}
+
 BEGIN {
-  srand(7)
+  srand(random_seed)
   for (i = 1; i <= orders; i++) {
     # The last ones end now.
     at = now - 4000 - (orders - i) * 3590000 / orders
     done = order(i, at)
-    if (done && (i % 10 == 0 || i == orders)) mail(orders + i, i, done, at + 2500)
+    if (done && (live ? rand() < 0.1 : i % 10 == 0 || i == orders)) mail(orders + i, i, done, at + 2500)
   }
+  if (!live) agent_run(2 * orders + 1, now - 5 * 60000)
   printf "{\"resourceSpans\":["
   for (o = 1; o <= origin_count; o++) {
     split(origins[o], of, " ")
