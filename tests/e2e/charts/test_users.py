@@ -60,7 +60,7 @@ def mounted(objects, spec, others):
 
 OTHERS = {
     "vt-keycloak": {"secret": CLIENT_SECRET},
-    "vt-operator": {"token": "OPERATOR"},
+    "vt-operator": {"token": "ADMIN"},
     "traces-vt-cluster-cluster": {"secret": "of all nodes"},
 }
 

@@ -467,16 +467,15 @@ fn browsers_ask_without_credentials_what_a_page_may_do() {
 
 #[tokio::test]
 async fn the_files_in_the_documentation_are_good() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/users-rbac.md");
-    let page = fs::read_to_string(page).unwrap();
-    let blocks: Vec<&str> = page
-        .split("```toml\n")
-        .skip(1)
-        .filter_map(|rest| rest.split("```").next())
-        .collect();
-    let [users, tenants] = blocks.as_slice() else {
-        panic!("{} files", blocks.len())
+    let only_example = |name: &str| {
+        let page = fs::read_to_string(format!("{}/../docs/security/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let blocks = page.split("```toml\n").skip(1);
+        let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
+        assert_eq!(examples.len(), 1, "{name}");
+        examples[0].to_owned()
     };
+    let users = &only_example("users-rbac.md");
+    let tenants = &only_example("multi-tenancy.md");
     let place = Place::new();
     let access = |users: &str| AccessConfig {
         auth_config: Some(place.write("users.toml", users)),
@@ -485,10 +484,13 @@ async fn the_files_in_the_documentation_are_good() {
     // Whoever copies the page as it is must not run with secrets that all can read.
     let read = |users: &str| access(users).access(ClusterSecrets::default());
     assert!(read(users).is_err());
-    let filled = users.replace("SHA-256 OF THE TOKEN", &"0".repeat(64)).replace(
-        "HASH OF THE PASSWORD",
-        "$2y$10$mmp1Zh4ZxrwOSVTqVLgsyuwOWTdWLyaRhPtqPLMHQ1gvm0GfNpm5u",
-    );
+    let filled = users
+        .replace("SHA-256 OF THE ADMIN TOKEN", &"0".repeat(64))
+        .replace("SHA-256 OF THE COLLECTOR TOKEN", &"1".repeat(64))
+        .replace(
+            "HASH OF THE PASSWORD",
+            "$2y$10$mmp1Zh4ZxrwOSVTqVLgsyuwOWTdWLyaRhPtqPLMHQ1gvm0GfNpm5u",
+        );
     assert!(read(&filled).is_ok(), "{:?}", read(&filled).err());
     let tenancy = TenantConfig {
         tenant_config: Some(place.write("tenants.toml", tenants)),
@@ -498,7 +500,11 @@ async fn the_files_in_the_documentation_are_good() {
 
 #[tokio::test]
 async fn the_examples_of_providers_are_taken() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/sso-providers.md")).unwrap();
+    let page = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/security/sso-providers.md"
+    ))
+    .unwrap();
     let blocks = page.split("```toml\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(examples.len(), 3);
