@@ -33,8 +33,8 @@ fn disks_that_are_replaced_one_after_the_other_lose_nothing() {
     let mut cluster = layout().start();
     let load = under_load::load(60);
     let manual = Document::open("operate/disaster-recovery.md");
-    let before = manual.commands("Before anything is taken away");
-    let replaced = manual.commands("A storage node's disk");
+    let before = manual.commands("Before you stop a node");
+    let replaced = manual.commands("Replace a disk");
     under_load::store(&cluster, &load, 200);
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
@@ -59,15 +59,15 @@ fn the_others_take_the_place_of_a_node_that_does_not_come_back() {
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
         load.wait_for_acknowledged(100);
+        let dead = cluster.storage[2].http_addr();
         cluster.storage.remove(2).kill();
         cluster.wait("the node is missed", || {
             let members = cluster.status("/cluster/members");
             let members = members["members"].as_array().cloned().unwrap_or_default();
             members.iter().any(|member| member["live"] == false)
         });
-        let commands = manual.commands("A node that does not come back");
-        // As one: what a block sets, the next one needs.
-        operator(cluster, 0).run(&commands.concat());
+        let commands = manual.commands("Replace a dead node").concat();
+        operator(cluster, 0).run(&format!("DEAD={dead}\n{commands}"));
         assert_eq!(addrs(cluster).len(), 2);
     });
     check(&cluster, &load);
@@ -80,7 +80,7 @@ fn the_disk_of_the_only_voter_is_replaced() {
     let mut cluster = two.start();
     let load = under_load::load(63);
     let manual = Document::open("operate/disaster-recovery.md");
-    let commands = manual.commands("The disks of most voters");
+    let commands = manual.commands("Recover from a lost quorum");
     let insert = cluster.insert_urls();
     // Nothing can be counted while no node is there: so there is no load meanwhile.
     load.run(0, &insert[0], 100);
@@ -105,7 +105,7 @@ fn what_is_stored_after_two_of_three_disks_are_lost_stays() {
     let _turn = under_load::turn();
     let mut cluster = layout().start();
     let manual = Document::open("operate/disaster-recovery.md");
-    let commands = manual.commands("The disks of most voters");
+    let commands = manual.commands("Recover from a lost quorum");
     let insert = cluster.insert_urls();
     under_load::load(64).run(0, &insert[0], 50);
     cluster.wait_in_sync();
@@ -128,7 +128,7 @@ fn what_is_stored_after_two_of_three_disks_are_lost_stays() {
     }
     cluster.wait("all are members", || addrs(&cluster).len() == 3);
     // Half of the older spans had no other copy.
-    operator.run(&manual.commands("Spans that are on no node any more").concat());
+    operator.run(&manual.commands("Accept lost spans").concat());
     operator.run(&commands[1]);
     check(&cluster, &load);
 }
@@ -144,7 +144,11 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
     under_load::run(&mut cluster, &load, |cluster| {
         load.expect_moves();
         cluster.join(&layout);
-        operator(cluster, 0).run(&manual.commands("Scaling").concat());
+        operator(cluster, 0).run(&manual.commands("Add a storage node").concat());
+        let leaving = cluster.storage[1].http_addr();
+        let remove = manual.commands("Remove a storage node").concat();
+        operator(cluster, 0).run(&format!("LEAVING={leaving}\n{remove}"));
+        operator(cluster, 0).run(&manual.commands("Rebalancing").concat());
         let left = addrs(cluster);
         assert_eq!(left.len(), 3, "one has left: {left:?}");
         let drained = cluster
@@ -152,12 +156,14 @@ fn a_cluster_grows_and_shrinks_and_is_restarted() {
             .iter()
             .position(|node| !left.contains(&node.http_addr().to_string()));
         cluster.storage.remove(drained.expect("a node that has left")).kill();
-        let restart = manual.commands("Rolling restart and upgrade").concat();
+        let upgrading = Document::open("operate/upgrading.md");
+        let restart = upgrading.commands("Rolling restart").concat();
         for node in 0..cluster.storage.len() {
             operator(cluster, node).run_on_host_of(&mut cluster.storage[node], &restart);
         }
-        operator(cluster, 0).run(&manual.commands("Settings of the whole cluster").concat());
-        operator(cluster, 0).run(&manual.commands("Watching it").concat());
+        operator(cluster, 0).run(&manual.commands("Cluster-wide settings").concat());
+        let monitoring = Document::open("operate/monitoring.md");
+        operator(cluster, 0).run(&monitoring.commands("Check the cluster").concat());
     });
     check(&cluster, &load);
 }

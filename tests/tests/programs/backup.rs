@@ -54,7 +54,7 @@ fn a_single_nodes_backup_has_all_that_was_acknowledged_before_it() {
         let _stop = load.stop_on_drop();
         load.wait_for_acknowledged(100);
         let least = load.stored_spans();
-        let (operator, [create, list, delete]) = (Operator::at(node.http_addr()), manual("Backup and restore"));
+        let (operator, [create, list, delete]) = (Operator::at(node.http_addr()), manual("Back up a single node"));
         operator.run(&create);
         load.wait_for_more(100);
         let backup = tempfile::tempdir().expect("a directory");
@@ -174,7 +174,7 @@ fn a_backup_is_restored_under_other_addresses_beside_the_living_cluster() {
     old.wait_for_equal_digests();
     let before = digests(&old);
     let backup = tempfile::tempdir().expect("a directory");
-    let (operator, [create, list, delete]) = (Operator::at(old.storage[0].http_addr()), manual("A cluster"));
+    let (operator, [create, list, delete]) = (Operator::at(old.storage[0].http_addr()), manual("Back up a cluster"));
     // One of another day before, which is deleted again.
     operator.run(&create);
     assert!(operator.run(&list).contains("monday"));
