@@ -1,47 +1,46 @@
-# For Prometheus and vmalert. What each alert means and what to do is in docs/runbooks.md, under the alert's name. `job` is what
-# the scrape configuration calls the nodes; these rules take all jobs that export vt_app_version. On Kubernetes, releases of one name
-# in several namespaces have the same `job`; elsewhere there is no `namespace`, which changes nothing.
+# Alerts for Prometheus and vmalert. Each has a runbook in docs/runbooks.md. The rules cover every job that exports vt_app_version.
+# They group by `job` and `namespace`, because Helm releases with the same name share a job. Outside Kubernetes, `namespace` may be absent.
 groups:
   - name: vt-availability
     rules:
       - alert: VtNodeDown
-        # Prometheus looks for it where it was and gets no answer; or no node of its kind is left to look for, as where Kubernetes finds
-        # no host for the only pod. A pod that another one has replaced is missed by nobody.
+        # Fires if a known target is down, or if a component has no targets left, as when its only pod cannot be scheduled.
+        # It does not fire for a pod that was replaced.
         expr: |
           (max without (version) (last_over_time(vt_app_version[7d])) and on (job, instance) up == 0)
           or (max without (version) (vt_app_version offset 10m) unless on (job, namespace, app) vt_app_version)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.app }} {{ $labels.instance }} has stopped answering Prometheus"
+          summary: "{{ $labels.app }} {{ $labels.instance }} is down or cannot be scraped. Check its log and restart it."
           runbook: docs/runbooks.md#vtnodedown
       - alert: VtStorageNodeAway
         expr: max by (job, namespace, node, addr) (vt_cluster_member_away) == 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "storage node {{ $labels.addr }} of {{ $labels.job }} does not answer the others"
+          summary: "Storage node {{ $labels.addr }} of {{ $labels.job }} is unreachable from the cluster. Restart it or fix the network."
           runbook: docs/runbooks.md#vtstoragenodeaway
       - alert: VtNodeCutOff
-        # The other side of VtStorageNodeAway, where Prometheus reaches the node and the other nodes do not.
+        # The counterpart of VtStorageNodeAway: Prometheus reaches the node, but the other nodes do not.
         expr: vt_raft_has_leader == 0 and on (job, namespace) max by (job, namespace) (vt_raft_has_leader) == 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} runs, but does not hear from most of the other storage nodes"
+          summary: "{{ $labels.instance }} is cut off from the quorum. Fix the network, and do not run vtctl repair."
           runbook: docs/runbooks.md#vtnodecutoff
       - alert: VtNoLeader
         expr: max by (job, namespace) (vt_raft_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the storage nodes of {{ $labels.job }} have no leader"
+          summary: "{{ $labels.job }} has no quorum and no Raft leader. Start the missing storage nodes with their disks."
           runbook: docs/runbooks.md#vtnoleader
       - alert: VtLeaderChanges
         expr: max by (job, namespace) (changes(vt_raft_term[30m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "the storage nodes of {{ $labels.job }} have elected a new leader {{ $value }} times in half an hour"
+          summary: "{{ $labels.job }} had {{ $value }} leader elections in 30 minutes. Check the CPU, disks and network of the storage nodes."
           runbook: docs/runbooks.md#vtleaderchanges
 
   - name: vt-replication
@@ -51,60 +50,60 @@ groups:
         for: 20m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} slots of {{ $labels.job }} lack copies: do not stop a storage node"
+          summary: "{{ $value }} slots of {{ $labels.job }} are under-replicated. Do not stop a storage node, and see vtctl status."
           runbook: docs/runbooks.md#vtunderreplicated
       - alert: VtSpansLost
         expr: max by (job, namespace) (vt_cluster_lost_slots) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} slots of {{ $labels.job }} have lost spans: no node has them"
+          summary: "{{ $value }} slots of {{ $labels.job }} have lost all replicas of some spans. Check your backups, then accept the loss."
           runbook: docs/runbooks.md#vtspanslost
       - alert: VtOutOfSync
         expr: vt_cluster_in_sync == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has been out of sync for ten minutes"
+          summary: "{{ $labels.instance }} has been a stale replica for 10 minutes. Check hint delivery in the logs."
           runbook: docs/runbooks.md#vtoutofsync
       - alert: VtHintsGrowing
-        # The second half adds nothing but the node's address.
+        # The second line only adds the `addr` label.
         expr: |
           (sum by (job, namespace, node) (deriv(vt_hint_bytes[10m])) > 0 and sum by (job, namespace, node) (vt_hint_bytes) > 64e6)
           + on (job, namespace, node) group_left (addr) 0 * (max by (job, namespace, node, addr) (vt_cluster_member_away) >= 0)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.addr }} misses writes: {{ $value | humanize1024 }}B per second are stored for it on other nodes"
+          summary: "{{ $labels.addr }} is missing writes, and its hints grow by {{ $value | humanize1024 }}B/s. Bring the node back or replace it."
           runbook: docs/runbooks.md#vthintsgrowing
       - alert: VtHintsRefused
         expr: increase(vt_hints_refused_total[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has no space left to store writes for a missing node: writes fail"
+          summary: "{{ $labels.instance }} has no space left for hints, so writes fail. Bring the missing node back or replace it."
           runbook: docs/runbooks.md#vthintsrefused
       - alert: VtInsertNodeCutOff
-        # Storage nodes that nobody reaches have VtStorageNodeAway.
+        # Excludes storage nodes that VtStorageNodeAway covers.
         expr: |
           vt_insert_node_up == 0
           unless on (node) label_replace(max by (addr) (vt_cluster_member_away) == 1, "node", "$1", "addr", "(.*)")
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "insert node {{ $labels.instance }} does not reach storage node {{ $labels.node }}, which others reach"
+          summary: "Insert node {{ $labels.instance }} cannot reach storage node {{ $labels.node }}. Fix the network between them."
           runbook: docs/runbooks.md#vtinsertnodecutoff
       - alert: VtTransfersFail
         expr: increase(vt_transfer_failures_total[30m]) > 10
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot copy spans from other nodes"
+          summary: "Rebalancing transfers to {{ $labels.instance }} keep failing. Check its log, its disk space and the source node."
           runbook: docs/runbooks.md#vttransfersfail
       - alert: VtPartialAnswers
         expr: sum by (job, namespace) (rate(vt_partial_responses_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} answers queries without all spans"
+          summary: "{{ $labels.job }} returns partial query results. Bring the missing storage nodes back."
           runbook: docs/runbooks.md#vtpartialanswers
 
   - name: vt-storage
@@ -113,138 +112,138 @@ groups:
         expr: vt_disk_wait_seconds > 10
         labels: {severity: critical}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has not answered for {{ $value | humanizeDuration }}"
+          summary: "The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}. Check the volume, or replace the disk."
           runbook: docs/runbooks.md#vtdiskhangs
       - alert: VtDiskSlow
         expr: avg_over_time(vt_disk_wait_seconds[10m]) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a small write"
+          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a small write. Check for competing I/O or a failing disk."
           runbook: docs/runbooks.md#vtdiskslow
       - alert: VtDiskFullSoon
         expr: predict_linear(vt_free_disk_space_bytes[6h], 24 * 3600) < 0 and vt_free_disk_space_bytes / vt_total_disk_space_bytes < 0.3
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} will be full within a day"
+          summary: "The disk of {{ $labels.instance }} will be full within a day. Delete snapshots, add space or shorten the retention."
           runbook: docs/runbooks.md#vtdiskfullsoon
       - alert: VtReadOnly
         expr: vt_storage_is_read_only == 1
         labels: {severity: critical}
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full: the node takes no spans"
+          summary: "The disk of {{ $labels.instance }} is full, so the node rejects spans. Free disk space."
           runbook: docs/runbooks.md#vtreadonly
       - alert: VtDiskCrowded
         expr: vt_cluster_node_crowded == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has no room for its share of the spans: other nodes have it"
+          summary: "{{ $labels.instance }} is under disk pressure, so other nodes took over its slots. Free disk space."
           runbook: docs/runbooks.md#vtdiskcrowded
       - alert: VtDaysDeletedSoon
         expr: vt_retention_disk_limit_used_ratio > 0.95
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has nearly all the disk space that it may use: the oldest day will be deleted before its time"
+          summary: "{{ $labels.instance }} is near its disk limit, so the oldest partition will be deleted early. Add disk space."
           runbook: docs/runbooks.md#vtdaysdeletedsoon
       - alert: VtSettingsWait
         expr: max by (job, namespace) (vt_settings_waiting) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} settings of {{ $labels.job }} would delete spans or copies, and wait until you accept them"
+          summary: "{{ $value }} pending changes of {{ $labels.job }} would delete data. Confirm or decline them with vtctl settings."
           runbook: docs/runbooks.md#vtsettingswait
       - alert: VtTenantNearQuota
-        # One whose oldest days make room is always near it.
+        # Excludes tenants with drop_oldest_day, which always stay near their quota.
         expr: >-
           max by (job, namespace, tenant) (vt_tenant_quota_used_ratio) > 0.9
           unless max by (job, namespace, tenant) (vt_tenant_quota_dropping + vt_tenant_quota_refusing) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "tenant {{ $labels.tenant }} has nearly used up its quota of stored bytes"
+          summary: "Tenant {{ $labels.tenant }} uses over 90% of its storage quota. Raise the quota or shorten its retention."
           runbook: docs/runbooks.md#vttenantnearquota
       - alert: VtTenantOverQuota
         expr: max by (job, namespace, tenant) (vt_tenant_quota_refusing) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "tenant {{ $labels.tenant }} has used up its quota of stored bytes: its spans are refused and lost"
+          summary: "Tenant {{ $labels.tenant }} is over its storage quota, so its spans are rejected. Raise the quota or shorten its retention."
           runbook: docs/runbooks.md#vttenantoverquota
       - alert: VtTenantDaysNotDeleted
         expr: vt_tenant_expiry_failing > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot delete spans that their tenant no longer keeps"
+          summary: "{{ $labels.instance }} cannot delete the expired spans of a tenant. Check its log and its disk space."
           runbook: docs/runbooks.md#vttenantdaysnotdeleted
       - alert: VtWritesToDiskFail
         expr: increase(vt_flush_failures_total[10m]) + increase(vt_wal_sync_failures_total[10m]) + increase(vt_merge_failures_total[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write to its disk"
+          summary: "{{ $labels.instance }} cannot write to its disk. Check its log, and replace the disk if it has failed."
           runbook: docs/runbooks.md#vtwritestodiskfail
       - alert: VtDataDamaged
         expr: vt_damaged_blocks + vt_quarantined_records_total + vt_hints_unreadable_total > 0
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has damaged data that it could not replace"
+          summary: "{{ $labels.instance }} has corrupt data that it could not repair. Check the other replicas, or restore a backup."
           runbook: docs/runbooks.md#vtdatadamaged
       - alert: VtDiskDamagesData
         expr: increase(vt_damaged_blocks_total[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has damaged data within the last day"
+          summary: "{{ $labels.instance }} found corrupt data within the last day. Check the disk and replace it."
           runbook: docs/runbooks.md#vtdiskdamagesdata
       - alert: VtErasureStuck
         expr: vt_erasures_pending > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not carried out an order to erase for an hour"
+          summary: "An erasure request has been pending on {{ $labels.instance }} for an hour. See vtctl erase show."
           runbook: docs/runbooks.md#vterasurestuck
       - alert: VtThinningStuck
-        # Days wait for a while when rules are new, but then they get fewer.
+        # New rules cause a backlog, so this fires only if the backlog does not shrink.
         expr: >-
           min_over_time(vt_thinning_failing[1h]) > 0 and vt_thinning_failing offset 1h > 0
           or min_over_time(vt_thinning_partitions_waiting[12h]) > 0 and vt_thinning_partitions_waiting offset 12h > 0
           and resets(vt_thinning_partitions_waiting[12h]) == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not thin days that are due: its disk fills faster than planned"
+          summary: "Downsampling is stuck on {{ $labels.instance }}, so its disk fills faster than planned. See vtctl retention."
           runbook: docs/runbooks.md#vtthinningstuck
       - alert: VtBucketFailing
         expr: vt_bucket_failing > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot work with the bucket: days do not move, and queries of old days may fail"
+          summary: "{{ $labels.instance }} cannot use object storage, so tiering stops and queries may fail. See vtctl bucket."
           runbook: docs/runbooks.md#vtbucketfailing
       - alert: VtBucketBehind
-        # A day that was thinned waits until that can no longer be undone.
+        # A downsampled partition normally waits until its undo period ends.
         expr: >-
           min_over_time(vt_bucket_partitions_waiting[1d]) > 0 and vt_bucket_partitions_waiting offset 1d > 0
           and resets(vt_bucket_partitions_waiting[1d]) == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has days that are due for the bucket, and none has moved for a day"
+          summary: "{{ $labels.instance }} has moved no due partition to object storage for a day. See vtctl retention."
           runbook: docs/runbooks.md#vtbucketbehind
       - alert: VtRetentionBlocked
         expr: vt_retention_blocked == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} is fuller than allowed, and deleting old days would free nothing"
+          summary: "{{ $labels.instance }} is over its disk limit, and retention cannot free space. Delete snapshots or add disk space."
           runbook: docs/runbooks.md#vtretentionblocked
       - alert: VtClockJumped
         expr: abs(vt_clock_ahead_seconds) > 86400
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}, or spans have come after a long pause"
+          summary: "The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from the retention date. Correct it, or check the retention after a long downtime."
           runbook: docs/runbooks.md#vtclockjumped
 
   - name: vt-requests
@@ -254,31 +253,31 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} spans per second are rejected: {{ $labels.reason }}"
+          summary: "{{ $value | humanize }} spans per second are rejected as {{ $labels.reason }}. Find the client in the log."
           runbook: docs/runbooks.md#vtspansrejected
       - alert: VtIngestionOverloaded
         expr: sum by (job, namespace) (rate(vt_concurrent_insert_limit_timeout_total[5m])) > 0 or sum by (job, namespace) (rate(vt_overloaded_writes_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} refuses spans because they arrive too fast"
+          summary: "{{ $labels.job }} is overloaded and tells clients to retry. Add nodes or use faster disks."
           runbook: docs/runbooks.md#vtingestionoverloaded
       - alert: VtRequestErrors
         expr: sum by (job, namespace, path) (rate(vt_http_errors_total[5m])) / sum by (job, namespace, path) (rate(vt_http_requests_total[5m])) > 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.path }} of {{ $labels.job }} fail"
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.path }} of {{ $labels.job }} fail. Check the status codes in the client logs."
           runbook: docs/runbooks.md#vtrequesterrors
       - alert: VtAuditLinesLost
         expr: increase(vt_audit_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot write its audit log"
+          summary: "{{ $labels.instance }} is dropping audit log entries. Check the disk or the reader of its standard output."
           runbook: docs/runbooks.md#vtauditlineslost
       - alert: VtSlowQueries
         expr: sum by (job, namespace) (increase(vt_slow_queries_total[10m])) > 10
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} slow queries in ten minutes at {{ $labels.job }}"
+          summary: "{{ $labels.job }} had {{ $value | humanize }} slow queries in 10 minutes. Search the log for slow query."
           runbook: docs/runbooks.md#vtslowqueries

@@ -21,27 +21,31 @@ tests:
         alertname: VtNodeDown
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s2, app: vtstorage}
-            exp_annotations: {summary: vtstorage s2 has stopped answering Prometheus, runbook: docs/runbooks.md#vtnodedown}
+            exp_annotations:
+              summary: "vtstorage s2 is down or cannot be scraped. Check its log and restart it."
+              runbook: docs/runbooks.md#vtnodedown
       - eval_time: 15m
         alertname: VtStorageNodeAway
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, node: "2", addr: "s2:10491"}
             exp_annotations:
-              summary: storage node s2:10491 of vt does not answer the others
+              summary: "Storage node s2:10491 of vt is unreachable from the cluster. Restart it or fix the network."
               runbook: docs/runbooks.md#vtstoragenodeaway
       - {eval_time: 20m, alertname: VtUnderReplicated}
       - eval_time: 35m
         alertname: VtUnderReplicated
         exp_alerts:
           - exp_labels: {severity: warning, job: vt}
-            exp_annotations: {summary: '600 slots of vt lack copies: do not stop a storage node', runbook: docs/runbooks.md#vtunderreplicated}
+            exp_annotations:
+              summary: "600 slots of vt are under-replicated. Do not stop a storage node, and see vtctl status."
+              runbook: docs/runbooks.md#vtunderreplicated
       - {eval_time: 12m, alertname: VtHintsGrowing}
       - eval_time: 40m
         alertname: VtHintsGrowing
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, node: "2", addr: "s2:10491"}
             exp_annotations:
-              summary: "s2:10491 misses writes: 976.6kiB per second are stored for it on other nodes"
+              summary: "s2:10491 is missing writes, and its hints grow by 976.6kiB/s. Bring the node back or replace it."
               runbook: docs/runbooks.md#vthintsgrowing
 
   - name: nodes that stay away, in the version that they had last, and pods that others have replaced
@@ -61,12 +65,16 @@ tests:
         alertname: VtNodeDown
         exp_alerts:
           - exp_labels: {severity: critical, job: pods, namespace: b, instance: "10.0.0.3:1", app: vtinsert}
-            exp_annotations: {summary: "vtinsert 10.0.0.3:1 has stopped answering Prometheus", runbook: docs/runbooks.md#vtnodedown}
+            exp_annotations:
+              summary: "vtinsert 10.0.0.3:1 is down or cannot be scraped. Check its log and restart it."
+              runbook: docs/runbooks.md#vtnodedown
       - eval_time: 3h
         alertname: VtNodeDown
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: i1, app: vtinsert}
-            exp_annotations: {summary: vtinsert i1 has stopped answering Prometheus, runbook: docs/runbooks.md#vtnodedown}
+            exp_annotations:
+              summary: "vtinsert i1 is down or cannot be scraped. Check its log and restart it."
+              runbook: docs/runbooks.md#vtnodedown
 
   - name: clusters of one name in several namespaces
     interval: 1m
@@ -79,7 +87,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: traces, namespace: a, node: "2", addr: "s2:10491"}
             exp_annotations:
-              summary: storage node s2:10491 of traces does not answer the others
+              summary: "Storage node s2:10491 of traces is unreachable from the cluster. Restart it or fix the network."
               runbook: docs/runbooks.md#vtstoragenodeaway
 
   - name: a node that is cut off from the others
@@ -96,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s3}
             exp_annotations:
-              summary: s3 runs, but does not hear from most of the other storage nodes
+              summary: "s3 is cut off from the quorum. Fix the network, and do not run vtctl repair."
               runbook: docs/runbooks.md#vtnodecutoff
 
   - name: an insert node that lacks one way, and a storage node that nobody reaches
@@ -114,7 +122,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: i1, node: "s1:10491"}
             exp_annotations:
-              summary: insert node i1 does not reach storage node s1:10491, which others reach
+              summary: "Insert node i1 cannot reach storage node s1:10491. Fix the network between them."
               runbook: docs/runbooks.md#vtinsertnodecutoff
 
   - name: a disk that gets crowded
@@ -131,21 +139,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s1}
             exp_annotations:
-              summary: "the disk of s1 has no room for its share of the spans: other nodes have it"
+              summary: "s1 is under disk pressure, so other nodes took over its slots. Free disk space."
               runbook: docs/runbooks.md#vtdiskcrowded
       - eval_time: 15m
         alertname: VtDaysDeletedSoon
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s1}
             exp_annotations:
-              summary: "s1 has nearly all the disk space that it may use: the oldest day will be deleted before its time"
+              summary: "s1 is near its disk limit, so the oldest partition will be deleted early. Add disk space."
               runbook: docs/runbooks.md#vtdaysdeletedsoon
       - eval_time: 15m
         alertname: VtSettingsWait
         exp_alerts:
           - exp_labels: {severity: warning, job: vt}
             exp_annotations:
-              summary: 1 settings of vt would delete spans or copies, and wait until you accept them
+              summary: "1 pending changes of vt would delete data. Confirm or decline them with vtctl settings."
               runbook: docs/runbooks.md#vtsettingswait
 
   - name: a tenant that grows into its quota, and one whose oldest days make room
@@ -167,21 +175,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, tenant: "1:0"}
             exp_annotations:
-              summary: "tenant 1:0 has nearly used up its quota of stored bytes"
+              summary: "Tenant 1:0 uses over 90% of its storage quota. Raise the quota or shorten its retention."
               runbook: docs/runbooks.md#vttenantnearquota
       - eval_time: 40m
         alertname: VtTenantOverQuota
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, tenant: "1:0"}
             exp_annotations:
-              summary: "tenant 1:0 has used up its quota of stored bytes: its spans are refused and lost"
+              summary: "Tenant 1:0 is over its storage quota, so its spans are rejected. Raise the quota or shorten its retention."
               runbook: docs/runbooks.md#vttenantoverquota
       - eval_time: 70m
         alertname: VtTenantDaysNotDeleted
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s1}
             exp_annotations:
-              summary: "s1 cannot delete spans that their tenant no longer keeps"
+              summary: "s1 cannot delete the expired spans of a tenant. Check its log and its disk space."
               runbook: docs/runbooks.md#vttenantdaysnotdeleted
 
   - name: a disk that hangs, and one that is slow
@@ -196,12 +204,16 @@ tests:
         alertname: VtDiskHangs
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s1}
-            exp_annotations: {summary: the disk of s1 has not answered for 1m 5s, runbook: docs/runbooks.md#vtdiskhangs}
+            exp_annotations:
+              summary: "The disk of s1 has not responded for 1m 5s. Check the volume, or replace the disk."
+              runbook: docs/runbooks.md#vtdiskhangs
       - eval_time: 9m
         alertname: VtDiskSlow
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
-            exp_annotations: {summary: the disk of s2 takes 3s for a small write, runbook: docs/runbooks.md#vtdiskslow}
+            exp_annotations:
+              summary: "The disk of s2 takes 3s for a small write. Check for competing I/O or a failing disk."
+              runbook: docs/runbooks.md#vtdiskslow
 
   - name: damage that is repaired, and damage that stays
     interval: 1m
@@ -219,13 +231,17 @@ tests:
         alertname: VtDiskDamagesData
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s1}
-            exp_annotations: {summary: "the disk of s1 has damaged data within the last day", runbook: docs/runbooks.md#vtdiskdamagesdata}
+            exp_annotations:
+              summary: "s1 found corrupt data within the last day. Check the disk and replace it."
+              runbook: docs/runbooks.md#vtdiskdamagesdata
       - {eval_time: 20m, alertname: VtDataDamaged}
       - eval_time: 30m
         alertname: VtDataDamaged
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s2}
-            exp_annotations: {summary: "s2 has damaged data that it could not replace", runbook: docs/runbooks.md#vtdatadamaged}
+            exp_annotations:
+              summary: "s2 has corrupt data that it could not repair. Check the other replicas, or restore a backup."
+              runbook: docs/runbooks.md#vtdatadamaged
 
   - name: an erasure that ends, and one that does not
     interval: 1m
@@ -238,7 +254,9 @@ tests:
         alertname: VtErasureStuck
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
-            exp_annotations: {summary: "s2 has not carried out an order to erase for an hour", runbook: docs/runbooks.md#vterasurestuck}
+            exp_annotations:
+              summary: "An erasure request has been pending on s2 for an hour. See vtctl erase show."
+              runbook: docs/runbooks.md#vterasurestuck
 
   - name: days that are thinned and moved one by one, and days that are not
     interval: 5m
@@ -255,25 +273,32 @@ tests:
         alertname: VtThinningStuck
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s3}
-            exp_annotations: {summary: "s3 does not thin days that are due: its disk fills faster than planned", runbook: docs/runbooks.md#vtthinningstuck}
+            exp_annotations:
+              summary: "Downsampling is stuck on s3, so its disk fills faster than planned. See vtctl retention."
+              runbook: docs/runbooks.md#vtthinningstuck
       - eval_time: 14h
         alertname: VtThinningStuck
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
-            exp_annotations: {summary: "s2 does not thin days that are due: its disk fills faster than planned", runbook: docs/runbooks.md#vtthinningstuck}
+            exp_annotations:
+              summary: "Downsampling is stuck on s2, so its disk fills faster than planned. See vtctl retention."
+              runbook: docs/runbooks.md#vtthinningstuck
       - {eval_time: 60m, alertname: VtBucketFailing}
       - eval_time: 80m
         alertname: VtBucketFailing
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
             exp_annotations:
-              {summary: "s2 cannot work with the bucket: days do not move, and queries of old days may fail", runbook: docs/runbooks.md#vtbucketfailing}
+              summary: "s2 cannot use object storage, so tiering stops and queries may fail. See vtctl bucket."
+              runbook: docs/runbooks.md#vtbucketfailing
       - {eval_time: 20h, alertname: VtBucketBehind}
       - eval_time: 25h30m
         alertname: VtBucketBehind
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
-            exp_annotations: {summary: "s2 has days that are due for the bucket, and none has moved for a day", runbook: docs/runbooks.md#vtbucketbehind}
+            exp_annotations:
+              summary: "s2 has moved no due partition to object storage for a day. See vtctl retention."
+              runbook: docs/runbooks.md#vtbucketbehind
 
   - name: a disk that had the only copy of some spans, until that is accepted
     interval: 1m
@@ -286,7 +311,9 @@ tests:
         alertname: VtSpansLost
         exp_alerts:
           - exp_labels: {severity: critical, job: vt}
-            exp_annotations: {summary: '341 slots of vt have lost spans: no node has them', runbook: docs/runbooks.md#vtspanslost}
+            exp_annotations:
+              summary: "341 slots of vt have lost all replicas of some spans. Check your backups, then accept the loss."
+              runbook: docs/runbooks.md#vtspanslost
       - {eval_time: 25m, alertname: VtSpansLost}
 
   - name: no leader
@@ -300,7 +327,9 @@ tests:
         alertname: VtNoLeader
         exp_alerts:
           - exp_labels: {severity: critical, job: vt}
-            exp_annotations: {summary: the storage nodes of vt have no leader, runbook: docs/runbooks.md#vtnoleader}
+            exp_annotations:
+              summary: "vt has no quorum and no Raft leader. Start the missing storage nodes with their disks."
+              runbook: docs/runbooks.md#vtnoleader
 
   - name: a disk that fills up
     interval: 5m
@@ -315,12 +344,16 @@ tests:
         alertname: VtDiskFullSoon
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s1}
-            exp_annotations: {summary: the disk of s1 will be full within a day, runbook: docs/runbooks.md#vtdiskfullsoon}
+            exp_annotations:
+              summary: "The disk of s1 will be full within a day. Delete snapshots, add space or shorten the retention."
+              runbook: docs/runbooks.md#vtdiskfullsoon
       - eval_time: 16h
         alertname: VtReadOnly
         exp_alerts:
           - exp_labels: {severity: critical, job: vt, instance: s1}
-            exp_annotations: {summary: 'the disk of s1 is full: the node takes no spans', runbook: docs/runbooks.md#vtreadonly}
+            exp_annotations:
+              summary: "The disk of s1 is full, so the node rejects spans. Free disk space."
+              runbook: docs/runbooks.md#vtreadonly
 
   - name: an audit log that loses lines
     interval: 1m
@@ -331,7 +364,9 @@ tests:
         alertname: VtAuditLinesLost
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: q1}
-            exp_annotations: {summary: q1 cannot write its audit log, runbook: docs/runbooks.md#vtauditlineslost}
+            exp_annotations:
+              summary: "q1 is dropping audit log entries. Check the disk or the reader of its standard output."
+              runbook: docs/runbooks.md#vtauditlineslost
       - {eval_time: 30m, alertname: VtAuditLinesLost, exp_alerts: []}
 
   - name: rejected spans, errors and slow queries
@@ -347,14 +382,20 @@ tests:
         alertname: VtSpansRejected
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, reason: too_small_timestamp}
-            exp_annotations: {summary: '1 spans per second are rejected: too_small_timestamp', runbook: docs/runbooks.md#vtspansrejected}
+            exp_annotations:
+              summary: "1 spans per second are rejected as too_small_timestamp. Find the client in the log."
+              runbook: docs/runbooks.md#vtspansrejected
       - eval_time: 30m
         alertname: VtRequestErrors
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, path: /select}
-            exp_annotations: {summary: 10% of the requests to /select of vt fail, runbook: docs/runbooks.md#vtrequesterrors}
+            exp_annotations:
+              summary: "10% of the requests to /select of vt fail. Check the status codes in the client logs."
+              runbook: docs/runbooks.md#vtrequesterrors
       - eval_time: 30m
         alertname: VtSlowQueries
         exp_alerts:
           - exp_labels: {severity: warning, job: vt}
-            exp_annotations: {summary: 20 slow queries in ten minutes at vt, runbook: docs/runbooks.md#vtslowqueries}
+            exp_annotations:
+              summary: "vt had 20 slow queries in 10 minutes. Search the log for slow query."
+              runbook: docs/runbooks.md#vtslowqueries

@@ -166,7 +166,7 @@ def readme(chart: pathlib.Path, text: str, values: Json) -> str:
 
 {head}
 
-There is no published image yet: [make one](../../../docs/internals/releasing.md), and push it to your registry.
+No image is published yet. [Build one](../../../docs/internals/releasing.md) and push it to your registry:
 
 ```sh
 make release REGISTRY=registry.example
@@ -174,7 +174,7 @@ docker load -i dist/vt-{about["appVersion"]}-image-amd64.tar && docker push regi
 helm install traces deploy/helm/{about["name"]} --namespace tracing --create-namespace --set global.image.registry=registry.example
 ```
 
-[Kubernetes](../../../docs/operate/kubernetes.md) describes how to run it.
+See [Kubernetes and Helm](../../../docs/operate/kubernetes.md) for installation and operation.
 
 ## Values
 
@@ -182,7 +182,7 @@ helm install traces deploy/helm/{about["name"]} --namespace tracing --create-nam
 
 {brought(chart.name)}
 
-`deploy/helm/document.py` writes this page from `values.yaml`.
+`deploy/helm/document.py` generates this page from `values.yaml`.
 """
 
 
@@ -190,9 +190,9 @@ def brought(chart: str) -> str:
     """What becomes of values that only VictoriaTraces' chart has."""
     guards = "TLS in `http`, or `vmauth`" if "cluster" in chart else "TLS in `http`"
     listed = "\n".join(f"- {item}" for item in idle(chart))
-    text = f"""The notes after the installation name those that you have set. If you set up {guards}, the installation fails and says what guards access
-        here instead."""
-    return f"""Values of VictoriaTraces' chart that are not in this table work, too, except these, which have no effect:
+    text = f"""The installation notes list any of these that you set. If you configure {guards}, the installation fails and names the value to use
+        instead."""
+    return f"""Other values of the VictoriaTraces chart also work, except the following, which have no effect:
 
 {wrapped(listed)}
 
@@ -226,7 +226,7 @@ def idle(chart: str) -> Iterator[str]:
     for name in names:
         if own := [path for path, at in paths.items() if name in at and path not in common]:
             yield ", ".join(f"`{name}.{path}`" for path in own)
-    yield "listeners in `http` beside the primary one"
+    yield "listeners in `http` other than the primary one"
 
 
 def known(value: Json) -> Json:

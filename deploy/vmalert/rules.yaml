@@ -1,9 +1,9 @@
 # Recording and alerting rules over spans, for vmalert:
 #   vmalert -rule=rules.yaml -datasource.url=http://vtselect:10471 -remoteWrite.url=http://prometheus:9090 \
 #     -notifier.url=http://alertmanager:9093
-# vmalert adds the path /api/v1/write by itself. Prometheus takes the samples only with --web.enable-remote-write-receiver.
-# A rule reads the spans of its last interval, unless its query says another time. Each column that is left beside the labels of `by`
-# becomes a series of its own, so that a rule ends with one.
+# vmalert adds the path /api/v1/write by itself. Prometheus accepts the samples only with --web.enable-remote-write-receiver.
+# A rule reads the spans of its last interval, unless its query has a time filter. Every result column except the labels of `by`
+# becomes a series, so each rule deletes all but one.
 groups:
   - name: spans
     type: vlogs
@@ -19,7 +19,7 @@ groups:
         expr: 'kind:=2 | stats by ("resource_attr:service.name") count() all, count() if (status_code:=2) failed | math failed / all as share | filter share:>0.05 | delete all, failed | rename "resource_attr:service.name" as service'
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the requests to {{ index $labels "service" }} fail'
+          summary: '{{ $value | humanizePercentage }} of the requests to {{ index $labels "service" }} fail. Inspect its error traces.'
   # The limit is in the currency of --prices.config.
   - name: models
     type: vlogs
@@ -29,9 +29,9 @@ groups:
         expr: '_time:1h genai:kind:=model | stats by ("resource_attr:service.name") sum(genai:cost) as cost | filter cost:>10 | rename "resource_attr:service.name" as service'
         labels: {severity: warning}
         annotations:
-          summary: 'The calls of models by {{ index $labels "service" }} cost {{ $value | printf "%.2f" }} in the last hour'
+          summary: 'LLM calls of {{ index $labels "service" }} cost {{ $value | printf "%.2f" }} in the last hour. Check its token usage.'
       - alert: ModelWithoutPrice
         expr: '_time:1h genai:input_tokens:* -genai:cost:* | stats by ("resource_attr:service.name", genai:model) count() as calls | rename "resource_attr:service.name" as service, genai:model as model'
         labels: {severity: info}
         annotations:
-          summary: '{{ index $labels "model" }} has no price, so HighModelCost misses {{ $value }} calls by {{ index $labels "service" }}'
+          summary: '{{ index $labels "model" }} has no price, so HighModelCost misses {{ $value }} calls of {{ index $labels "service" }}. Add it to --prices.config.'

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: vt-cluster
-description: Distributed traces on a cluster of insert, storage and select nodes, with replicas
+description: Highly available distributed tracing backend with insert, storage and select nodes
 type: application
 version: 0.3.0
 appVersion: 0.3.0

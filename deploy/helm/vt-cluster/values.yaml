@@ -1,11 +1,10 @@
-# Names follow the victoria-traces-cluster chart, so that its values files work here.
+# Value names follow the victoria-traces-cluster chart, so that its values files work here.
 
 global:
-  # -- Names of the pull secrets of all pods
+  # -- Image pull secrets for all pods
   imagePullSecrets: []
   image:
-    # -- Registry of all images that set none. Without one, `vt/vt` is never pulled, as it could be anybody's: it runs where somebody has loaded it
-    # onto the hosts
+    # -- Default image registry. Without one, `vt/vt` is never pulled, because anyone could own that name on Docker Hub: preload it on the hosts
     registry: ""
   cluster:
     # -- DNS domain of the Kubernetes cluster
@@ -17,109 +16,110 @@ global:
 
 common:
   image:
-    # -- Tag of all images that set none. Default: the chart's appVersion
+    # -- Default image tag. If empty, the chart's appVersion
     tag: ""
 
-# -- Name to use instead of the chart's name in the names of objects
+# -- Replaces the chart name in object names
 nameOverride: ""
-# -- Prefix of the names of all objects, instead of the release's and the chart's names
+# -- Replaces the release and chart names in object names
 fullnameOverride: ""
 
 serviceAccount:
   # -- Create a service account
   create: true
-  # -- Name of the service account. Default: made from the release's name
+  # -- Name of the service account. Default: derived from the release name
   name: ""
   annotations: {}
-  # -- Mount the account's token into the pods. They do not need it
+  # -- Mount the service account token into the pods. vt does not need it
   automountToken: false
 
 rbac:
-  # -- Create a Role that lets storage pods read their own StatefulSet, and nothing else. A surplus pod then moves its spans to the others
-  # before it stops, also after `kubectl scale`. With `helm template` and Argo CD, the Job that creates the cluster's secret has a Role, too
+  # -- Create a Role that lets storage pods read only their own StatefulSet, so that surplus pods drain themselves, even after `kubectl scale`. With
+  # `helm template` and Argo CD, also create a Role for the Job that generates the cluster secret
   create: true
 
-# -- Number of copies of each span. With 2, reads stay complete and nothing is lost while one storage node is down
+# -- Number of replicas of each span. With 2, queries stay complete and nothing is lost while one storage node is down
 replicationFactor: 2
 
 cluster:
-  # -- Secret with a key `secret`, which storage nodes require from all other nodes. If empty, one is created and kept: by Helm, or by a Job with
-  # `helm template` and Argo CD, unless `rbac.create` is false
+  # -- Secret with the key `secret`, with which nodes authenticate to storage nodes. If empty, Helm generates one and keeps it. With `helm template`
+  # and Argo CD, a Job does that, unless `rbac.create` is false
   secretName: ""
-  # -- Also accept calls without the secret. Needed during the upgrade that introduces it. If empty, that is done by itself
+  # -- Also accept calls without the cluster secret. If empty, the chart enables this during the upgrade that introduces the secret
   secretOptional: ""
 
 tls:
-  # -- Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager creates it. It turns TLS on for all listeners and between nodes, which show each other this certificate. The certificate must contain the names of the services, and for storage nodes `*.<release>-vt-cluster-vtstorage.<namespace>.svc.<dnsDomain>`. Default: no TLS
+  # -- Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager creates it (docs/security/tls.md). Enables TLS on all listeners and mutual TLS
+  # between nodes. The certificate must contain the service names and `*.<release>-vt-cluster-vtstorage.<namespace>.svc.<dnsDomain>`. Default: no TLS
   secretName: ""
 
 auth:
-  # -- Secret with `auth.toml`, a file with users and their rights (docs/security/users-rbac.md), for all nodes. Its list `open` must contain `health`, and also
-  # `metrics` if Prometheus has no credentials. Default: everyone may do everything
+  # -- Secret with the users file `auth.toml` (docs/security/users-rbac.md). Its `open` list must contain `health`, and `metrics` if Prometheus has no
+  # credentials. Default: anyone can write and read spans, and admin requests need the admin token
   secretName: ""
-  # -- Secret with `token`, the token of a user with the right `admin`. Storage nodes are drained as this user. Required with `secretName`, `users`
-  # and `providers`
+  # -- Secret with the key `token`: the token of a user with the `admin` permission, used to drain storage nodes. Required with `secretName`, `users`
+  # or `providers`
   operatorSecretName: ""
-  # -- Users with a password or a token, instead of `secretName`: objects with the keys of `[[user]]` (docs/security/users-rbac.md). The chart writes the file out
-  # of these, `providers` and `grants`. A change restarts no pod
+  # -- Users with a password or token, as objects with the keys of `[[user]]` (docs/security/users-rbac.md). An alternative to `secretName`: the chart
+  # generates the users file from `users`, `providers` and `grants`. Changes need no restart
   users: []
-  # -- Providers of OpenID Connect (docs/security/sso-providers.md): objects with the keys of `[[provider]]`. Beside these, `clientSecretRef` names the `name` and
-  # `key` of a Secret with the client secret, and `caCertificate` is the provider's authority in PEM
+  # -- OIDC providers for SSO, as objects with the keys of `[[provider]]` (docs/security/sso-providers.md). In addition, `clientSecretRef` gives the
+  # `name` and `key` of a Secret with the client secret, and `caCertificate` the provider's CA in PEM
   providers: []
-  # -- Which claims give which rights in which tenants: objects with the keys of `[[grant]]`
+  # -- Mappings from claims to permissions and tenants, as objects with the keys of `[[grant]]` (docs/security/sso.md)
   grants: []
-  # -- Address at which browsers reach the server, such as `https://traces.example`. Required by providers with a `client_id`
+  # -- External URL of the web UI, such as `https://traces.example`. Required for providers with a `client_id`
   publicUrl: ""
-  # -- With `users` or `providers`: `/metrics` needs no credentials
+  # -- With `users` or `providers`, serve `/metrics` without credentials
   openMetrics: true
 
 audit:
-  # -- Where the audit log goes (docs/security/audit.md): `stdout`, or a file on a volume. Default: there is none
+  # -- Destination of the audit log (docs/security/audit.md): `stdout`, or a file on a volume. Default: disabled
   log: ""
-  # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. Behind them the log has the client that `X-Forwarded-For` names
+  # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. For their requests, the audit log records the client from `X-Forwarded-For`
   trustedProxies: []
 
 tenants:
-  # -- Names and limits of tenants in TOML (docs/security/users-rbac.md). A change restarts no pod
+  # -- Tenant names and limits in TOML (docs/security/multi-tenancy.md). Changes need no restart
   config: ""
 
 prices:
-  # -- Prices of language models in TOML (docs/query/llm-observability.md). A change restarts no pod
+  # -- LLM prices in TOML (docs/query/llm-observability.md). Changes need no restart
   config: ""
 
 usage:
-  # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/data/usage.md), such as `0.08`. Default: bytes only
+  # -- Monthly price of a gigabyte on disk, such as `0.08`, for cost attribution (docs/data/usage.md). Default: show bytes only
   gigabytePrice: ""
-  # -- The same of a gigabyte in the bucket, such as `0.023`
+  # -- Monthly price of a gigabyte in object storage, such as `0.023`
   bucketGigabytePrice: ""
-  # -- Its currency, such as `EUR`. Default: that of the flag `--usage.currency`
+  # -- Currency of these prices, such as `EUR`. Default: that of `--usage.currency`
   currency: ""
 
 mask:
-  # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/data/erasure-gdpr.md), such as `builtin = "all"`. A change restarts no
-  # pod. Default: nothing is masked
+  # -- Rules in TOML that mask secrets and PII before spans are stored (docs/ingest/masking.md), such as `builtin = "all"`. Changes need no restart.
+  # Default: no masking
   rules: ""
-  # -- Secret with `key`, a text of at least 16 characters. Required by rules that hash
+  # -- Secret with the key `key`, a string of at least 16 characters. Required for rules that hash
   hashKeySecretName: ""
 
 bucket:
-  # -- Old days move to this bucket (docs/data/tiered-storage.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
-  # the disks
+  # -- Object storage for tiered storage (docs/data/tiered-storage.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.
+  # Default: all partitions stay on disk
   url: ""
-  # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`. Set `vtstorage.retentionPeriod` higher:
-  # its default is `7d` too, so days would expire as they become due
+  # -- Time after the end of a day at which its partition becomes read-only and moves to the bucket. Default: `7d`. Set `vtstorage.retentionPeriod`
+  # higher: it also defaults to `7d`, so partitions would expire instead of moving
   after: ""
-  # -- Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
+  # -- Custom endpoint of the object store, such as `https://minio.example.com:9000`
   endpoint: ""
   # -- Region of an S3 bucket
   region: ""
-  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the identity of the pod, which
-  # `serviceAccount.annotations` give it
+  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the pod's workload
+  # identity, set through `serviceAccount.annotations`
   secretName: ""
-  # -- Folder in the bucket that a lost installation wrote. Its days are read, and not changed before `vtctl bucket take-over`
+  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl bucket take-over`
   adopt: ""
 
-# -- Further objects to install, as templates
+# -- Additional manifests to install, rendered as templates
 extraObjects: []
 
 vtinsert:
@@ -132,7 +132,7 @@ vtinsert:
     repository: vt/vt
     tag: ""
     pullPolicy: IfNotPresent
-  # -- Further flags, as `name: value`
+  # -- Additional flags, as `name: value` (docs/reference/flags.md)
   extraArgs:
     loggerFormat: json
     http.shutdownDelay: 15s
@@ -162,7 +162,7 @@ vtinsert:
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
-  # -- Additional port for OTLP/gRPC, which the HTTP port accepts, too. 0: none
+  # -- Additional port for OTLP/gRPC, which the HTTP port also accepts. 0 disables it
   otlpGRPCPort: 4317
   service:
     type: ClusterIP
@@ -175,7 +175,7 @@ vtinsert:
     enabled: false
     className: ""
     annotations: {}
-    # -- List of objects with `name` (a host) and `path` (one or a list)
+    # -- Objects with `name` (the host) and `path` (a string or a list)
     hosts: []
     tls: []
     pathType: Prefix
@@ -183,7 +183,7 @@ vtinsert:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
-    # -- Default: 70 % of the requested CPU, or 175m where `resources` are as they come
+    # -- Default: 70 % of the CPU request, or 175m with the default `resources`
     metrics: []
     behavior: {}
   podDisruptionBudget:
@@ -191,7 +191,7 @@ vtinsert:
     maxUnavailable: 1
   networkPolicy:
     enabled: false
-    # -- Who may send spans, as peers of a NetworkPolicy. Default: everyone
+    # -- NetworkPolicy peers that may send spans. Default: all
     from: []
   vmServiceScrape:
     enabled: false
@@ -223,7 +223,7 @@ vtselect:
     repository: vt/vt
     tag: ""
     pullPolicy: IfNotPresent
-  # -- Further flags, as `name: value`
+  # -- Additional flags, as `name: value` (docs/reference/flags.md)
   extraArgs:
     loggerFormat: json
     http.shutdownDelay: 15s
@@ -269,7 +269,7 @@ vtselect:
     enabled: false
     minReplicas: 2
     maxReplicas: 10
-    # -- Default: 70 % of the requested CPU, or 175m where `resources` are as they come
+    # -- Default: 70 % of the CPU request, or 175m with the default `resources`
     metrics: []
     behavior: {}
   podDisruptionBudget:
@@ -277,7 +277,7 @@ vtselect:
     maxUnavailable: 1
   networkPolicy:
     enabled: false
-    # -- Who may query, as peers of a NetworkPolicy. Default: everyone
+    # -- NetworkPolicy peers that may query. Default: all
     from: []
   vmServiceScrape:
     enabled: false
@@ -301,30 +301,30 @@ vtselect:
 vtstorage:
   # -- Run storage nodes
   enabled: true
-  # -- Number of storage nodes, at least `replicationFactor`. With 3 or more, the cluster can still be changed while one is down
+  # -- Number of storage nodes, at least `replicationFactor`. With 3 or more, the cluster keeps its quorum while one is down
   replicaCount: 3
-  # -- Number of storage nodes before the upgrade. Usually not needed: surplus nodes are found and drained before they are removed
+  # -- Number of storage nodes before the upgrade. Rarely needed, because the chart detects surplus nodes and drains them
   previousReplicaCount: 0
-  # -- How long draining nodes may take, in seconds. With `helm template` and Argo CD, the Job gives up after an hour, and the nodes go on
+  # -- Time limit for draining nodes. With `helm template` and Argo CD, the Job stops after an hour while the drain continues
   drainTimeoutSeconds: 86400
-  # -- Number of empty nodes that found the cluster at the first installation. 0: three, or more than half of all
+  # -- Number of empty nodes that bootstrap a new cluster. 0: three, or a majority of all nodes
   bootstrapExpect: 0
   image:
     registry: ""
     repository: vt/vt
     tag: ""
     pullPolicy: IfNotPresent
-  # -- Label of the pods with the zone of a node. Copies of a span are placed in different zones. Since version 1.35, Kubernetes sets
-  # `topology.kubernetes.io/zone` on pods; before, an admission policy must do it. Default: no zones
+  # -- Pod label that holds a node's zone. Replicas are placed in different zones. Kubernetes 1.35 and later sets `topology.kubernetes.io/zone` on
+  # pods; earlier versions need an admission policy. Default: no zones
   zoneLabel: ""
-  # -- How long spans are kept
+  # -- How long spans are kept (docs/data/retention.md). Shortening it needs confirmation with `vtctl settings`
   retentionPeriod: 7d
-  # -- Delete the oldest day while the spans of a node take more disk space than this: a number of GiB, or with a unit, as in `500GB`
+  # -- Delete the oldest partition while a node's spans exceed this size: a number of GiB, or a size such as `500GB`
   retentionDiskSpaceUsage: ""
-  # -- Delete the oldest day while more than this percentage of the disk is in use. 0: never. Default: 90, unless `retentionDiskSpaceUsage` is
-  # set. Where a release began without it and has fuller disks, nothing is deleted until you accept it (`vtctl settings`)
+  # -- Delete the oldest partition while disk usage exceeds this percentage. 0 disables it. Default: 90, unless `retentionDiskSpaceUsage` is set. A
+  # new limit that is already exceeded needs confirmation with `vtctl settings`
   retentionMaxDiskUsagePercent: ""
-  # -- Further flags, as `name: value`
+  # -- Additional flags, as `name: value` (docs/reference/flags.md)
   extraArgs:
     loggerFormat: json
     http.shutdownDelay: 5s
@@ -335,7 +335,7 @@ vtstorage:
       httpGet: {path: /-/ready, port: http}
       periodSeconds: 5
       timeoutSeconds: 5
-    # -- None by default, because Kubernetes must not kill a node that is busy recovering
+    # -- Disabled by default, so that Kubernetes does not kill a node during recovery
     liveness: {}
     startup: {}
   resources:
@@ -353,7 +353,7 @@ vtstorage:
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
   persistentVolume:
-    # -- If false, the spans are lost with the pod
+    # -- If false, spans are lost when the pod is deleted
     enabled: true
     name: vtstorage-volume
     accessModes: [ReadWriteOnce]
@@ -361,7 +361,7 @@ vtstorage:
     annotations: {}
     labels: {}
     mountPath: /storage
-    # -- See docs/operate/sizing.md. To change it later, follow [these steps](../../../docs/operate/kubernetes.md#more-disk)
+    # -- See docs/operate/sizing.md. To change it later, [expand the volumes](../../../docs/operate/kubernetes.md#expand-volumes)
     size: 10Gi
   service:
     annotations: {}
@@ -371,9 +371,9 @@ vtstorage:
     enabled: true
     maxUnavailable: 1
   networkPolicy:
-    # -- Let only the chart's own nodes reach storage nodes
+    # -- Allow only this release's pods and the peers in `from` to reach storage nodes
     enabled: false
-    # -- Who else may reach storage nodes, as peers of a NetworkPolicy
+    # -- Additional NetworkPolicy peers, such as Prometheus
     from: []
   vmServiceScrape:
     enabled: false
@@ -390,21 +390,21 @@ vtstorage:
               matchLabels:
                 app.kubernetes.io/component: vtstorage
                 app.kubernetes.io/instance: '{{ .Release.Name }}'
-  # -- Beside these, no host gets a second storage pod while another has none, unless one of them is about `kubernetes.io/hostname`
+  # -- Additional constraints. The chart also spreads storage pods across hosts, unless one of these uses `kubernetes.io/hostname`
   topologySpreadConstraints: []
   tolerations: []
   nodeSelector: {}
   priorityClassName: ""
-  # -- Unless `cluster-autoscaler.kubernetes.io/safe-to-evict` is set here, it is `false`: the autoscaler kills pods after ten minutes, and a
-  # storage pod may have to wait longer for copies
+  # -- `cluster-autoscaler.kubernetes.io/safe-to-evict` is `false` unless set here, because the autoscaler kills pods after ten minutes and a storage
+  # pod may need longer to stop safely
   podAnnotations: {}
   podLabels: {}
   extraVolumes: []
   extraVolumeMounts: []
   extraContainers: []
   initContainers: []
-  # -- A `preStop` here replaces that of the chart, which drains surplus nodes and makes all others wait until every span has all its copies
+  # -- A `preStop` hook here replaces the chart's hook, which drains surplus nodes and makes other nodes wait until the cluster is in sync
   lifecycle: {}
   minReadySeconds: 5
-  # -- Raised automatically to the time that the chart's `preStop` may take
+  # -- Raised automatically to cover the chart's `preStop` hook
   terminationGracePeriodSeconds: 90

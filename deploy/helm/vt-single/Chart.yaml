@@ -1,6 +1,6 @@
 apiVersion: v2
 name: vt-single
-description: Distributed traces on one node
+description: Distributed tracing backend on a single node
 type: application
 version: 0.3.0
 appVersion: 0.3.0

@@ -1,20 +1,19 @@
-# Names follow the victoria-traces-single chart, so that its values files work here.
+# Value names follow the victoria-traces-single chart, so that its values files work here.
 
 global:
-  # -- Names of the pull secrets of the pod
+  # -- Image pull secrets for all pods
   imagePullSecrets: []
   image:
-    # -- Registry of the image, unless the image sets one. Without one, `vt/vt` is never pulled, as it could be anybody's: it runs where somebody has
-    # loaded it onto the host
+    # -- Default image registry. Without one, `vt/vt` is never pulled, because anyone could own that name on Docker Hub: preload it on the hosts
     registry: ""
   # -- Labels for all objects
   extraLabels: {}
   # -- Annotations for all objects
   extraAnnotations: {}
 
-# -- Name to use instead of the chart's name in the names of objects
+# -- Replaces the chart name in object names
 nameOverride: ""
-# -- Prefix of the names of all objects, instead of the release's and the chart's names
+# -- Replaces the release and chart names in object names
 fullnameOverride: ""
 
 serviceAccount:
@@ -24,73 +23,73 @@ serviceAccount:
   automountToken: false
 
 tls:
-  # -- Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager creates it. It turns TLS on for all listeners. Default: no TLS
+  # -- Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager creates it (docs/security/tls.md). Enables TLS on all listeners. Default: no TLS
   secretName: ""
 
 auth:
-  # -- Secret with `auth.toml`, a file with users and their rights (docs/security/users-rbac.md). Its list `open` must contain `health`, and also `metrics` if
-  # Prometheus has no credentials. Default: everyone may do everything
+  # -- Secret with the users file `auth.toml` (docs/security/users-rbac.md). Its `open` list must contain `health`, and `metrics` if Prometheus has no
+  # credentials. Default: anyone can write and read spans, and admin requests need the admin token
   secretName: ""
-  # -- Users with a password or a token, instead of `secretName`: objects with the keys of `[[user]]` (docs/security/users-rbac.md). The chart writes the file out
-  # of these, `providers` and `grants`. A change restarts no pod
+  # -- Users with a password or token, as objects with the keys of `[[user]]` (docs/security/users-rbac.md). An alternative to `secretName`: the chart
+  # generates the users file from `users`, `providers` and `grants`. Changes need no restart
   users: []
-  # -- Providers of OpenID Connect (docs/security/sso-providers.md): objects with the keys of `[[provider]]`. Beside these, `clientSecretRef` names the `name` and
-  # `key` of a Secret with the client secret, and `caCertificate` is the provider's authority in PEM
+  # -- OIDC providers for SSO, as objects with the keys of `[[provider]]` (docs/security/sso-providers.md). In addition, `clientSecretRef` gives the
+  # `name` and `key` of a Secret with the client secret, and `caCertificate` the provider's CA in PEM
   providers: []
-  # -- Which claims give which rights in which tenants: objects with the keys of `[[grant]]`
+  # -- Mappings from claims to permissions and tenants, as objects with the keys of `[[grant]]` (docs/security/sso.md)
   grants: []
-  # -- Address at which browsers reach the server, such as `https://traces.example`. Required by providers with a `client_id`
+  # -- External URL of the web UI, such as `https://traces.example`. Required for providers with a `client_id`
   publicUrl: ""
-  # -- With `users` or `providers`: `/metrics` needs no credentials
+  # -- With `users` or `providers`, serve `/metrics` without credentials
   openMetrics: true
 
 audit:
-  # -- Where the audit log goes (docs/security/audit.md): `stdout`, or a file on a volume. Default: there is none
+  # -- Destination of the audit log (docs/security/audit.md): `stdout`, or a file on a volume. Default: disabled
   log: ""
-  # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. Behind them the log has the client that `X-Forwarded-For` names
+  # -- Networks of the ingress and other proxies, such as `10.0.0.0/8`. For their requests, the audit log records the client from `X-Forwarded-For`
   trustedProxies: []
 
 tenants:
-  # -- Names and limits of tenants in TOML (docs/security/users-rbac.md). A change restarts no pod
+  # -- Tenant names and limits in TOML (docs/security/multi-tenancy.md). Changes need no restart
   config: ""
 
 prices:
-  # -- Prices of language models in TOML (docs/query/llm-observability.md). A change restarts no pod
+  # -- LLM prices in TOML (docs/query/llm-observability.md). Changes need no restart
   config: ""
 
 usage:
-  # -- Price of a gigabyte for a month, by which usage is also shown as money (docs/data/usage.md), such as `0.08`. Default: bytes only
+  # -- Monthly price of a gigabyte on disk, such as `0.08`, for cost attribution (docs/data/usage.md). Default: show bytes only
   gigabytePrice: ""
-  # -- The same of a gigabyte in the bucket, such as `0.023`
+  # -- Monthly price of a gigabyte in object storage, such as `0.023`
   bucketGigabytePrice: ""
-  # -- Its currency, such as `EUR`. Default: that of the flag `--usage.currency`
+  # -- Currency of these prices, such as `EUR`. Default: that of `--usage.currency`
   currency: ""
 
 mask:
-  # -- Rules in TOML that mask secrets and personal data before spans are stored (docs/data/erasure-gdpr.md), such as `builtin = "all"`. A change restarts no
-  # pod. Default: nothing is masked
+  # -- Rules in TOML that mask secrets and PII before spans are stored (docs/ingest/masking.md), such as `builtin = "all"`. Changes need no restart.
+  # Default: no masking
   rules: ""
-  # -- Secret with `key`, a text of at least 16 characters. Required by rules that hash
+  # -- Secret with the key `key`, a string of at least 16 characters. Required for rules that hash
   hashKeySecretName: ""
 
 bucket:
-  # -- Old days move to this bucket (docs/data/tiered-storage.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`. Default: all days stay on
-  # the disks
+  # -- Object storage for tiered storage (docs/data/tiered-storage.md): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.
+  # Default: all partitions stay on disk
   url: ""
-  # -- A day is moved so many days after its end, and takes no late spans from then on. Default: `7d`. Set `server.retentionPeriod` higher:
-  # its default is `7d` too, so days would expire as they become due
+  # -- Time after the end of a day at which its partition becomes read-only and moves to the bucket. Default: `7d`. Set `server.retentionPeriod`
+  # higher: it also defaults to `7d`, so partitions would expire instead of moving
   after: ""
-  # -- Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
+  # -- Custom endpoint of the object store, such as `https://minio.example.com:9000`
   endpoint: ""
   # -- Region of an S3 bucket
   region: ""
-  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the identity of the pod, which
-  # `serviceAccount.annotations` give it
+  # -- Secret with the bucket's credentials, under keys such as `AWS_ACCESS_KEY_ID` (docs/data/object-stores.md). Default: the pod's workload
+  # identity, set through `serviceAccount.annotations`
   secretName: ""
-  # -- Folder in the bucket that a lost installation wrote. Its days are read, and not changed before `vtctl bucket take-over`
+  # -- Bucket folder of a lost installation. Its partitions are readable, and stay unchanged until `vtctl bucket take-over`
   adopt: ""
 
-# -- Further objects to install, as templates
+# -- Additional manifests to install, rendered as templates
 extraObjects: []
 
 server:
@@ -100,14 +99,14 @@ server:
     # -- Default: the chart's appVersion
     tag: ""
     pullPolicy: IfNotPresent
-  # -- How long spans are kept
+  # -- How long spans are kept (docs/data/retention.md). Shortening it needs confirmation with `vtctl settings`
   retentionPeriod: 7d
-  # -- Delete the oldest day while the spans take more disk space than this: a number of GiB, or with a unit, as in `500GB`
+  # -- Delete the oldest partition while a node's spans exceed this size: a number of GiB, or a size such as `500GB`
   retentionDiskSpaceUsage: ""
-  # -- Delete the oldest day while more than this percentage of the disk is in use. 0: never. Default: 90, unless `retentionDiskSpaceUsage` is
-  # set. Where a release began without it and has fuller disks, nothing is deleted until you accept it (`vtctl settings`)
+  # -- Delete the oldest partition while disk usage exceeds this percentage. 0 disables it. Default: 90, unless `retentionDiskSpaceUsage` is set. A
+  # new limit that is already exceeded needs confirmation with `vtctl settings`
   retentionMaxDiskUsagePercent: ""
-  # -- Further flags, as `name: value`
+  # -- Additional flags, as `name: value` (docs/reference/flags.md)
   extraArgs:
     loggerFormat: json
     http.shutdownDelay: 5s
@@ -118,7 +117,7 @@ server:
       httpGet: {path: /-/ready, port: http}
       periodSeconds: 5
       timeoutSeconds: 5
-    # -- None by default, because Kubernetes must not kill a node that is busy recovering
+    # -- Disabled by default, so that Kubernetes does not kill a node during recovery
     liveness: {}
     startup: {}
   resources:
@@ -136,7 +135,7 @@ server:
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
   persistentVolume:
-    # -- If false, the spans are lost with the pod
+    # -- If false, spans are lost when the pod is deleted
     enabled: true
     name: server-volume
     accessModes: [ReadWriteOnce]
@@ -145,7 +144,7 @@ server:
     labels: {}
     mountPath: /storage
     size: 10Gi
-  # -- Port for OTLP/gRPC. 0: none
+  # -- Port for OTLP/gRPC. 0 disables it
   otlpGRPCPort: 4317
   service:
     type: ClusterIP
@@ -156,13 +155,13 @@ server:
     enabled: false
     className: ""
     annotations: {}
-    # -- List of objects with `name` (a host) and `path` (one or a list)
+    # -- Objects with `name` (the host) and `path` (a string or a list)
     hosts: []
     tls: []
     pathType: Prefix
   networkPolicy:
     enabled: false
-    # -- Who may reach the node, as peers of a NetworkPolicy. Default: everyone
+    # -- NetworkPolicy peers that may reach the server. Default: all
     from: []
   vmServiceScrape:
     enabled: false

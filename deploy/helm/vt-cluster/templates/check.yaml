@@ -9,7 +9,7 @@
 {{- $live := include "vt.live" (dict "root" . "name" "vtstorage") | fromYaml }}
 {{- $copies := regexFind "--replicationFactor=[0-9]+" (include "vt.liveFlags" $live) | trimPrefix "--replicationFactor=" | int }}
 {{- if and $storage.enabled (gt $copies (int $storage.replicaCount)) (gt (dig "spec" "replicas" 0 $live | int) (int $storage.replicaCount)) }}
-{{- $wrong = append $wrong (printf "vtstorage.replicaCount (%v) is less than the number of copies until now (%d): lower replicationFactor first, in an upgrade of its own, and accept that: kubectl exec POD -- vtctl settings replication_factor=%v --yes" $storage.replicaCount $copies $storage.replicaCount) }}
+{{- $wrong = append $wrong (printf "vtstorage.replicaCount (%v) is less than the current replication factor (%d): lower replicationFactor first, in a separate upgrade, and confirm it: kubectl exec POD -- vtctl settings replication_factor=%v --yes" $storage.replicaCount $copies $storage.replicaCount) }}
 {{- end }}
 {{- range $name := list "vtinsert" "vtselect" }}
 {{- $values := get $.Values $name }}
@@ -25,15 +25,15 @@
 {{- if and (eq "None" (toString $service.clusterIP)) (eq "ClusterIP" $service.type) }}
 {{- $component := include "vt.component" (dict "root" $ "name" $name) }}
 {{- if not (has (lookup "v1" "Service" $.Release.Namespace $component | dig "spec" "clusterIP" "None") (list "" "None")) }}
-{{- $wrong = append $wrong (printf "%s.service.clusterIP: Kubernetes makes no headless service of one that is there. Delete it first: kubectl -n %s delete service %s" $name $.Release.Namespace $component) }}
+{{- $wrong = append $wrong (printf "%s.service.clusterIP: Kubernetes cannot make an existing service headless. Delete it first: kubectl -n %s delete service %s" $name $.Release.Namespace $component) }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- if and $storage.enabled (include "vt.storage.changesTls" .) }}
-{{- $wrong = append $wrong "TLS cannot be turned on or off while several storage nodes run: those with it and those without would not reach each other. docs/security/users-rbac.md tells how it is done" }}
+{{- $wrong = append $wrong "TLS cannot be turned on or off while several storage nodes run: nodes with and without TLS cannot reach each other. Follow docs/security/tls.md" }}
 {{- end }}
 {{- if and $storage.enabled (include "vt.cluster.changesSecret" .) }}
-{{- $wrong = append $wrong "cluster.secretName names another secret than storage nodes run with: they would refuse those that have it. Begin with a copy, and change that (docs/security/users-rbac.md)" }}
+{{- $wrong = append $wrong "cluster.secretName names another secret than storage nodes run with: they would reject nodes that use it. Start with a copy of the current secret, then rotate it (docs/security/tls.md)" }}
 {{- end }}
 {{- if and .Values.auth.secretName (not .Values.auth.operatorSecretName) }}
 {{- $wrong = append $wrong "auth.secretName needs auth.operatorSecretName: the token of the user that drains storage nodes" }}
@@ -46,6 +46,6 @@
 {{- end }}
 {{- end }}
 {{- if and (include "vt.users.signIn" .) .Values.vtselect.enabled (not (include "vt.cluster.secretName" .)) }}
-{{- $wrong = append $wrong "a provider with client_id needs cluster.secretName here: by that secret, one select node ends a sign-in that another has begun" }}
+{{- $wrong = append $wrong "a provider with client_id needs cluster.secretName here: select nodes share SSO sessions through that secret" }}
 {{- end }}
 {{- include "vt.check" (dict "root" . "names" (list "vtinsert" "vtselect" "vtstorage") "wrong" $wrong) }}
