@@ -1,4 +1,4 @@
-# A cluster with what surrounds it, on one machine: docker compose -f deploy/compose/compose.yaml up --build
+# A local cluster with a Collector, Prometheus and Grafana: docker compose -f deploy/compose/compose.yaml up --build
 #
 #   Grafana      http://localhost:3000      traces, dashboards
 #   OTLP         localhost:4317 (gRPC), localhost:4318 (HTTP), of the OpenTelemetry Collector
@@ -8,14 +8,14 @@ name: vt
 
 x-storage: &storage
   image: &image vt/vt:0.3.0
-  # It is built here. On Docker Hub, an image of this name could be anybody's.
+  # Built locally, because anyone could own this name on Docker Hub.
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
   # Each connection takes a file descriptor, and so does each file of the store.
   ulimits: &limits {nofile: 65536}
   healthcheck: &health
-    # The image has no curl: bash asks.
+    # The image has no curl, so bash sends the request.
     test: [CMD, bash, -c, 'exec 3<>/dev/tcp/localhost/$$PORT && printf "GET /health HTTP/1.0\r\n\r\n" >&3 && grep -q "200 OK" <&3']
     interval: 5s
     retries: 24

@@ -2,8 +2,8 @@
 #
 #     VT_SELECT=vt.example:10428 VT_INSERT=vt.example:10428 jaeger --config deploy/jaeger/collector.yaml
 #
-# vt takes the same protocols itself, without another program. Both are the address of vtsingle; in a cluster, of vtselect (port 10471)
-# and of vtinsert (port 10481).
+# vt also accepts these protocols directly. Set both variables to the address of vtsingle, or in a cluster to vtselect (port 10471)
+# and vtinsert (port 10481).
 service:
   extensions: [jaeger_storage]
   pipelines:
@@ -18,7 +18,7 @@ extensions:
           writer:
             endpoint: "${env:VT_INSERT}"
             tls: { insecure: true }
-            # Where vt asks for credentials, or has tenants. They have to stand here: headers beside `writer` are for reading only.
+            # Credentials and tenant. They must be set here: headers next to `writer` apply to reads only.
             # headers: { authorization: "Bearer ${env:VT_TOKEN}", AccountID: "1" }
 receivers:
   otlp: { protocols: { grpc: { endpoint: "0.0.0.0:4317" }, http: { endpoint: "0.0.0.0:4318" } } }

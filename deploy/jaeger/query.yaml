@@ -1,4 +1,4 @@
-# Jaeger 2.6 or later with its interface on port 16686, and vt as its storage:
+# Jaeger 2.6 or later with its UI on port 16686, and vt as its storage:
 #
 #     VT_SELECT=vt.example:10428 jaeger --config deploy/jaeger/query.yaml
 #
@@ -19,14 +19,14 @@ extensions:
         grpc:
           endpoint: "${env:VT_SELECT}"
           tls: { insecure: true }
-          # Where vt asks for credentials, or has tenants:
+          # Credentials and tenant:
           # headers: { authorization: "Bearer ${env:VT_TOKEN}", AccountID: "1" }
     # For the Monitor tab
     metric_backends:
       vt_metrics:
         prometheus:
           endpoint: "http://${env:VT_SELECT}/select/prometheus"
-          # Where vt asks for credentials: a file with the token. Jaeger sends no other headers here, so the numbers are those of the
+          # If vt requires credentials, a file with the token. Jaeger sends no other headers here, so the metrics are those of the
           # first tenant that the token's user may read. Use a token for one tenant.
           # token_file_path: /etc/jaeger/vt-token
 receivers: { nop: }

@@ -1,4 +1,4 @@
-# On each host or as a sidecar: takes OTLP from the applications beside it, says which host it was, and sends everything on to
+# Runs on each host or as a sidecar. Receives OTLP from local applications, adds host attributes, and forwards the spans to
 # the gateway (gateway.yaml) or to vt itself. Set VT_ENDPOINT to its host:port of OTLP/gRPC.
 receivers:
   otlp:
