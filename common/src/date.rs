@@ -17,7 +17,7 @@ impl fmt::Display for Date {
 
 /// A text that is no day.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("expected a day from 1970 on, such as 2026-12-20, got {0:?}")]
+#[error("expected a date in 1970 or later, such as 2026-12-20, got {0:?}")]
 pub struct DateError(String);
 
 impl FromStr for Date {

@@ -10,7 +10,7 @@ pub fn raise_limit() {
     limits.current = limits.maximum;
     // Where the system refuses, it stays at what it was: connections are bounded by that then.
     if let Err(error) = setrlimit(Resource::Nofile, limits) {
-        tracing::warn!(%error, limit = limit(), "the number of open files stays limited");
+        tracing::warn!(%error, limit = limit(), "cannot raise the limit on open files");
     }
 }
 

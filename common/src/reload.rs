@@ -103,11 +103,11 @@ impl<T: Send + Sync + 'static> Watched<T> {
             Ok(made) => {
                 value.store(Arc::new(made));
                 metrics::counter!("vt_file_reloads_total", "what" => self.what).increment(1);
-                tracing::info!("read the {} again", self.what);
+                tracing::info!("reloaded the {}", self.what);
             }
             Err(error) => {
                 metrics::counter!("vt_file_reload_errors_total", "what" => self.what).increment(1);
-                tracing::error!("keeping the {} as before: {error}", self.what);
+                tracing::error!("cannot reload the {}, keeping the previous version: {error}", self.what);
             }
         }
         now

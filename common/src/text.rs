@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// Bytes that are no text that is known here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is not in UTF-8: save the file in that encoding")]
+#[error("line {line} is not valid UTF-8: save the file as UTF-8")]
 pub struct NotText {
     line: usize,
 }
@@ -60,7 +60,7 @@ pub fn json_error(text: &str, error: &serde_json::Error) -> String {
     let before: usize = text.split_inclusive('\n').take(lines_before).map(str::len).sum();
     let line = text.get(before..).unwrap_or_default();
     let hint = match look_alikes(text, before) {
-        "" if line.trim_start().starts_with(['/', '#']) => " (JSON has no comments: remove them)",
+        "" if line.trim_start().starts_with(['/', '#']) => " (JSON does not allow comments: remove them)",
         hint => hint,
     };
     format!("{error}{hint}")
@@ -70,10 +70,10 @@ pub fn json_error(text: &str, error: &serde_json::Error) -> String {
 /// the place of plain quotes and spaces. Nothing if it has none.
 pub(crate) fn look_alikes(text: &str, at: usize) -> &'static str {
     if text.trim_start().starts_with("```") {
-        return " (the file begins with the ``` of Markdown: remove those lines)";
+        return " (the file starts with a Markdown code fence: remove the ``` lines)";
     }
     if text.contains('\r') && !text.contains('\n') {
-        return " (the file has line ends of old Macs: save it with those of Unix or Windows)";
+        return " (the file has classic Mac (CR) line endings: save it with Unix or Windows line endings)";
     }
     let before = text.get(..at).unwrap_or_default();
     let start = before.rfind('\n').map_or(0, |end| end + 1);
@@ -82,9 +82,9 @@ pub(crate) fn look_alikes(text: &str, at: usize) -> &'static str {
         .and_then(|rest| rest.lines().next())
         .unwrap_or_default();
     if line.contains(['“', '”', '„', '‘', '’']) {
-        " (the line has typographic quotes: replace them by \")"
+        " (the line has typographic quotes: replace them with \")"
     } else if line.contains('\u{a0}') {
-        " (the line has a no-break space: replace it by a usual one)"
+        " (the line has a no-break space: replace it with a regular space)"
     } else {
         ""
     }
@@ -106,12 +106,12 @@ mod tests {
     fn what_is_around_or_between_the_text_is_named() {
         let json = |text: &str| json_error(text, &serde_json::from_str::<serde_json::Value>(text).unwrap_err());
         assert!(json("```json\n{}\n```").contains("Markdown"));
-        assert!(json("{\n// both\n\"a\": 1}").contains("no comments"));
+        assert!(json("{\n// both\n\"a\": 1}").contains("does not allow comments"));
         assert!(json("{\n\"a\": “b”}").contains("quotes"));
         assert!(!json("{\"a\": }").contains('('));
         let toml = |text: &str| toml_error(text, &toml::from_str::<toml::Table>(text).unwrap_err());
         assert!(toml("```toml\na = 1\n```").contains("Markdown"));
-        assert!(toml("a = 1\rb = 2\r").contains("old Macs"));
+        assert!(toml("a = 1\rb = 2\r").contains("classic Mac"));
     }
 
     #[test]
@@ -135,6 +135,6 @@ mod tests {
         }
         let latin = b"a = 1\n# gr\xf6\xdfe\n";
         let why = decode(latin).unwrap_err().to_string();
-        assert_eq!(why, "line 2 is not in UTF-8: save the file in that encoding");
+        assert_eq!(why, "line 2 is not valid UTF-8: save the file as UTF-8");
     }
 }

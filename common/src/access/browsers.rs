@@ -13,11 +13,11 @@ use std::sync::Arc;
 /// Why nobody is signed in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotSignedIn {
-    #[error("the name or the password is wrong")]
+    #[error("wrong username or password")]
     Wrong,
-    #[error("too many passwords are being checked: try again")]
+    #[error("too many password checks are in progress: try again")]
     TooMany,
-    #[error("this server knows no users: everybody may ask")]
+    #[error("this server has no users configured: no sign-in is required")]
     NoUsers,
 }
 
@@ -70,8 +70,8 @@ impl Access {
         let Some(users) = self.users() else { return Ok(()) };
         if has_peers && users.providers.sign_ins().next().is_some() && !users.sessions.are_shared() {
             tracing::warn!(
-                "with several select nodes, sign-ins at providers fail: give all the same --cluster.secretFile, or a session_key in the \
-                 file of users"
+                "SSO sign-ins fail with several select nodes unless they share a session key: give all of them the \
+                 same --cluster.secretFile, or set session_key in the users file"
             );
         }
         users.providers.check_secrets()
@@ -159,7 +159,7 @@ impl Access {
 
     fn with_providers(&self) -> Result<Arc<Users>, ProviderError> {
         self.users().ok_or(ProviderError::Refused {
-            reason: "this server knows no users: everybody may ask",
+            reason: "this server has no users configured: no sign-in is required",
             detail: String::new(),
         })
     }

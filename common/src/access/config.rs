@@ -18,17 +18,17 @@ use std::sync::Arc;
 /// Who may do what.
 #[derive(Args, Clone, Debug, Default)]
 pub struct AccessConfig {
-    /// TOML file with users, their rights and their tenants. Without it, everyone may send spans and read, and orders that
-    /// change or delete something need the operator's token. The file is read again when it changes
+    /// TOML file with users, their permissions and their tenants. Without it, anyone can send and query spans, and
+    /// admin requests that change or delete something require the admin token. The file is reloaded when it changes
     #[arg(long = "auth.config", value_name = "FILE")]
     pub auth_config: Option<PathBuf>,
-    /// Without --auth.config: also carry out orders that come without the operator's token. Everyone who reaches the port can
+    /// Without --auth.config: also accept admin requests that have no admin token. Anyone who can reach the port can
     /// then delete spans. Use it only until your scripts send the token
     #[arg(long = "auth.operatorTokenOptional")]
     pub operator_token_optional: bool,
-    /// Names by which browsers reach this program without TLS and without a proxy, such as traces.example.com, or
-    /// *.example.com. Addresses, names without a dot, and names in this host's own domain need not be listed. Without
-    /// --auth.config, browsers that come by other names are refused: another site may have led them here
+    /// Host names that browsers use to reach this server without TLS and without a proxy, such as traces.example.com or
+    /// *.example.com. IP addresses, names without a dot, and names in this host's own domain need not be listed.
+    /// Without --auth.config, browser requests for other names are rejected to prevent DNS rebinding
     #[arg(long = "http.hostNames", value_delimiter = ',', value_name = "NAMES")]
     pub http_host_names: Vec<HostName>,
 }
@@ -36,11 +36,11 @@ pub struct AccessConfig {
 /// Why the users are not known.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
-    #[error("cannot read the users in {path:?}: {error}")]
+    #[error("cannot read the users file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("bad file of users {path:?}: {reason}")]
+    #[error("invalid users file {path:?}: {reason}")]
     Bad { path: PathBuf, reason: String },
-    #[error("the system gives no random numbers, which sessions are signed with")]
+    #[error("cannot generate the session signing key: the system's random number generator failed")]
     NoRandomness,
 }
 
@@ -98,7 +98,7 @@ fn read(path: &Path, secrets: &ClusterSecrets, own_key: &[u8], remotes: &Remotes
     tracing::info!(
         users = users.len(),
         providers = users.providers.len(),
-        "requests need credentials"
+        "authentication is enabled"
     );
     Ok(users)
 }

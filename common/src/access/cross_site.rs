@@ -22,11 +22,11 @@ pub(crate) fn refuse_cross_site(needs: &Needs, request: &Request) -> Result<(), 
     tracing::warn!(
         path = request.uri().path(),
         origin = ?request.headers().get(ORIGIN),
-        "an order that a web page of another site sent was refused"
+        "rejected a cross-site admin request from a browser"
     );
     Err((
         StatusCode::FORBIDDEN,
-        "web pages of other sites may give no orders; use vtctl or curl\n",
+        "cross-site admin requests are not allowed; use vtctl or curl\n",
     ))
 }
 

@@ -58,7 +58,7 @@ pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8], remotes
     let mut names = HashSet::new();
     for user in &form.users {
         if !names.insert(&user.name) {
-            return Err(format!("user {:?} stands there twice", user.name));
+            return Err(format!("user {:?} is defined twice", user.name));
         }
     }
     let keys = match &form.session_key {
@@ -66,7 +66,7 @@ pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8], remotes
         Some(key) if key.len() >= SESSION_KEY => Keys::one(key.as_bytes()),
         Some(_) => {
             return Err(format!(
-                "session_key must have at least {SESSION_KEY} characters, such as `openssl rand -hex 32` prints"
+                "session_key must have at least {SESSION_KEY} characters; generate one with `openssl rand -hex 32`"
             ));
         }
     };
@@ -78,7 +78,7 @@ pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8], remotes
     let providers = providers::read(form.public_url.as_deref(), form.providers, form.grants, remotes)?;
     // A full disk and some editors leave an empty file, which would lock everybody out.
     if users.is_empty() && providers.is_empty() {
-        return Err("no [[user]] and no [[provider]] is in it, so that nobody could do anything".to_owned());
+        return Err("the file has no [[user]] and no [[provider]], so nobody would have access".to_owned());
     }
     Ok(Users::new(users, providers, sessions, health, metrics))
 }
@@ -94,10 +94,10 @@ fn user(form: UserForm) -> Result<User, String> {
     let name = form.name;
     let of = |what: &str| format!("user {name:?}: {what}");
     if name.is_empty() || name.contains(':') {
-        return Err(of("a name is not empty and has no colon"));
+        return Err(of("the name must not be empty or contain a colon"));
     }
     if form.password_hash.is_none() && form.token_sha256.is_none() {
-        return Err(of("password_hash or token_sha256 must be given"));
+        return Err(of("password_hash or token_sha256 is required"));
     }
     let grant = Grant::new(&form.rights, &form.tenants).map_err(|error| of(&error))?;
     let password = form.password_hash.as_deref().map(password).transpose();
@@ -114,7 +114,7 @@ fn password(hash: &str) -> Result<String, String> {
     let hash = hash.rsplit(':').next().unwrap_or_default().trim();
     let parts: HashParts = hash
         .parse()
-        .map_err(|_| "password_hash is no bcrypt hash, such as `htpasswd -nB` makes".to_owned())?;
+        .map_err(|_| "password_hash is not a bcrypt hash; generate one with `htpasswd -nB`".to_owned())?;
     if parts.get_cost() > MAX_COST {
         return Err(format!(
             "the cost of password_hash is above {MAX_COST}: each check would take seconds"
@@ -127,7 +127,7 @@ fn password(hash: &str) -> Result<String, String> {
 fn token(line: &str) -> Result<Digest, String> {
     let mut digest = Digest::default();
     hex::decode_to_slice(line.split_whitespace().next().unwrap_or_default(), &mut digest)
-        .map_err(|_| "token_sha256 must have 64 hexadecimal digits, such as `sha256sum` prints".to_owned())?;
+        .map_err(|_| "token_sha256 must have 64 hexadecimal digits, as printed by `sha256sum`".to_owned())?;
     Ok(digest)
 }
 
@@ -169,11 +169,11 @@ mod tests {
             (user(&format!("{good}password = \"s3cret\"")), "line 5: unknown field"),
             (
                 user(&format!("password_hash = \"{HASH}\"\nrights = [\"insert\"]")),
-                "tenants must be given",
+                "tenants is required",
             ),
             (
                 user(&format!("password_hash = \"{HASH}\"\nrights = []")),
-                "rights must name",
+                "rights must list",
             ),
             (
                 user(&format!("password_hash = \"{HASH}\"\nrights = [\"all\"]")),

@@ -79,7 +79,7 @@ impl Gate {
                     Refusal::NoOperator(_) => "no operator",
                 };
                 metrics::counter!("vt_requests_refused_total", "reason" => reason).increment(1);
-                tracing::debug!(path = request.uri().path(), ?refusal, "request refused");
+                tracing::debug!(path = request.uri().path(), ?refusal, "request rejected");
                 Err(Box::new(refusal.answer(request.headers())))
             }
         }
@@ -124,7 +124,10 @@ impl Gate {
             Need::Health | Need::Nothing | Need::Nodes => return Ok(Vec::new()),
         };
         if let Some(user) = user.filter(|user| !user.has(right)) {
-            return Err(forbidden(user, format!("the user has no right to {}", verb(right))));
+            return Err(forbidden(
+                user,
+                format!("the user has no permission to {}", verb(right)),
+            ));
         }
         if !right.is_in_tenants() {
             return Ok(Vec::new());
@@ -136,9 +139,9 @@ impl Gate {
         {
             trail.detail("tenant", foreign.to_string());
             let reason = if user.has_in(Right::Select, *foreign) {
-                format!("the user has no right to {} in this tenant", verb(right))
+                format!("the user has no permission to {} in this tenant", verb(right))
             } else {
-                "the user may not name this tenant".to_owned()
+                "the user has no access to this tenant".to_owned()
             };
             return Err(forbidden(user, reason));
         }
@@ -196,13 +199,13 @@ fn forbidden(user: &User, reason: String) -> Refusal {
 fn refusal(unknown: Unknown, may_be_grafana: bool, trail: &Trail) -> Refusal {
     match unknown {
         Unknown::NothingShown if may_be_grafana => Refusal::Unauthenticated(
-            "credentials are needed; Grafana forwards no user's token when it streams: turn streaming off in the data source, or give \
-             it credentials of its own"
+            "credentials are required; Grafana does not forward the user's token when streaming: turn streaming off \
+             in the data source, or give the data source its own credentials"
                 .to_owned(),
         ),
-        Unknown::NothingShown => Refusal::Unauthenticated("credentials are needed".to_owned()),
-        Unknown::Wrong => Refusal::Unauthenticated("the credentials are wrong".to_owned()),
-        Unknown::TooMany => Refusal::Busy("too many passwords are being checked".to_owned()),
+        Unknown::NothingShown => Refusal::Unauthenticated("credentials are required".to_owned()),
+        Unknown::Wrong => Refusal::Unauthenticated("invalid credentials".to_owned()),
+        Unknown::TooMany => Refusal::Busy("too many password checks are in progress".to_owned()),
         Unknown::Token(error) => {
             trail.refused(&error.reason());
             match &error {

@@ -31,7 +31,7 @@ pub struct HostName(String);
 
 /// A text that is no name of a host.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a host's name such as traces.example.com, or *.example.com, got {0:?}")]
+#[error("expected a host name such as traces.example.com or *.example.com, got {0:?}")]
 pub struct HostNameError(String);
 
 impl FromStr for HostName {
@@ -109,11 +109,12 @@ impl Hosts {
         metrics::counter!("vt_requests_refused_total", "reason" => "unknown host").increment(1);
         tracing::warn!(
             host,
-            "a browser's request by a name that is not known was refused; see --http.hostNames"
+            "rejected a browser request for an unknown host name; see --http.hostNames"
         );
         let text = format!(
-            "This server does not know that it is called {name:?}, and a page of another site may have led the browser here. If the \
-             name is right, start the server with --http.hostNames={name}, or open it by its IP address.\n"
+            "This server does not know the host name {name:?}, so the request may come from another site (DNS \
+             rebinding). If the name is correct, start the server with --http.hostNames={name}, or open it by its IP \
+             address.\n"
         );
         Err((StatusCode::MISDIRECTED_REQUEST, text))
     }

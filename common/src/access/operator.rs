@@ -37,7 +37,7 @@ pub struct OperatorToken(Arc<str>);
 pub enum NoOperatorToken {
     #[error(transparent)]
     Unreadable(#[from] io::Error),
-    #[error("it holds no operator's token")]
+    #[error("the file does not contain an admin token")]
     Other,
 }
 
@@ -49,7 +49,7 @@ impl OperatorToken {
     pub fn random() -> io::Result<Self> {
         let mut bytes = [0; DIGITS / 2];
         let filled = SystemRandom::new().fill(&mut bytes);
-        filled.map_err(|_| io::Error::other("the system gives no random numbers"))?;
+        filled.map_err(|_| io::Error::other("the system's random number generator failed"))?;
         Ok(Self::of_bytes(&bytes))
     }
 

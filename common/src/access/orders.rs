@@ -57,7 +57,8 @@ impl Orders {
         let own = kept.map_or_else(OperatorToken::random, Ok)?;
         if is_optional {
             tracing::warn!(
-                "--auth.operatorTokenOptional: whoever reaches this program may change and delete until it starts without the flag"
+                "--auth.operatorTokenOptional is set: anyone who can reach this process can change settings and \
+                 delete data until it is restarted without the flag"
             );
         }
         let orders = Arc::new(Self {
@@ -93,7 +94,7 @@ impl Orders {
         if let Err(error) = &written
             && !*is_lacking
         {
-            tracing::error!(file = %self.file.display(), %error, "cannot write the operator's token: vtctl does not find it");
+            tracing::error!(file = %self.file.display(), %error, "cannot write the admin token file: vtctl will not find the token");
         }
         *is_lacking = written.is_err();
     }
@@ -129,10 +130,10 @@ impl Orders {
         if is_handshake(request.headers()) {
             trail.challenged();
         } else {
-            trail.refused("an order without the operator's token");
+            trail.refused("admin request without the admin token");
             metrics::counter!("vt_requests_refused_total", "reason" => "no operator").increment(1);
             let path = request.uri().path();
-            tracing::warn!(path, "an order without the operator's token was refused");
+            tracing::warn!(path, "rejected an admin request without the admin token");
         }
         let orders = self.clone();
         // The file may have been deleted, and whoever is refused looks for it now.
@@ -159,7 +160,7 @@ impl Orders {
         }
         let (head, body) = request.into_parts();
         let body = to_bytes(body, LONGEST).await.map_err(|error| {
-            let text = format!("cannot read the order: {error}\n");
+            let text = format!("cannot read the admin request: {error}\n");
             Box::new((StatusCode::BAD_REQUEST, text).into_response())
         })?;
         let is_by = |token: &OperatorToken| -> bool {

@@ -61,7 +61,8 @@ fn challenge(headers: &HeaderMap) -> HeaderValue {
 
 fn no_operator(file: &str) -> String {
     format!(
-        "orders that change or delete something need the operator's token. vtctl finds it on this node's host or in its pod, run by \
-         root or the node's own user. With curl, add there: -H \"Authorization: Bearer $(sudo cat {file})\""
+        "admin requests that change or delete something require the admin token (the operator's token). vtctl finds \
+         it when run on this node's host or in its pod, as root or as the node's user. With curl, run there and add: \
+         -H \"Authorization: Bearer $(sudo cat {file})\""
     )
 }

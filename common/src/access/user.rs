@@ -50,10 +50,10 @@ impl Grant {
     /// Of what the file says.
     pub(super) fn new(rights: &[Right], tenants: &[String]) -> Result<Self, String> {
         if rights.is_empty() {
-            return Err("rights must name some of insert, select, metrics, admin, erase".to_owned());
+            return Err("rights must list at least one of insert, select, metrics, admin, erase".to_owned());
         }
         if tenants.is_empty() && rights.iter().any(|right| right.is_in_tenants()) {
-            return Err("tenants must be given, such as [\"0:0\"], or [\"*\"] for all".to_owned());
+            return Err("tenants is required, such as [\"0:0\"], or [\"*\"] for all".to_owned());
         }
         let tenants: Result<Vec<TenantPattern>, _> = tenants.iter().map(|text| text.parse()).collect();
         Ok(Self {

@@ -9,12 +9,13 @@ use std::path::PathBuf;
 /// Where the audit log goes.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct AuditConfig {
-    /// File to which sign-ins, refused requests and orders that change or delete something are appended, as JSON lines with the
-    /// names of the Elastic Common Schema. stdout: the standard output. A file that is renamed or deleted is created again
+    /// Audit log file. Sign-ins, rejected requests and admin requests that change or delete something are appended as
+    /// JSON lines with Elastic Common Schema field names. Use stdout for standard output. The file is recreated if it
+    /// is renamed or deleted
     #[arg(long = "audit.log", value_name = "FILE")]
     pub audit_log: Option<PathBuf>,
-    /// Addresses or networks of proxies before this program, such as 10.0.0.0/8. For their requests the audit log also has the
-    /// client that X-Forwarded-For names
+    /// Addresses or networks of trusted proxies in front of this server, such as 10.0.0.0/8. For their requests, the
+    /// audit log also records the client address from X-Forwarded-For
     #[arg(long = "audit.trustedProxies", value_delimiter = ',', value_name = "NETWORKS")]
     pub audit_trusted_proxies: Vec<Network>,
 }

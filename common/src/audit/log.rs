@@ -170,7 +170,7 @@ impl Writer {
         if let Err(error) = self.output.write(&entry.line(&self.origin), is_order) {
             count_lost();
             if self.failures.is_due(error.kind()) {
-                tracing::error!(%error, "cannot write the audit log: lines are lost");
+                tracing::error!(%error, "cannot write the audit log: entries are being lost");
             }
         }
     }

@@ -74,7 +74,7 @@ impl Repeats {
             at: UnixNanos::now(),
             action: Action::LeftOut,
             outcome: Outcome::Unknown,
-            reason: Some("refusals of too many different senders to name them".to_owned()),
+            reason: Some("rejected requests from too many different clients to list individually".to_owned()),
             user: None,
             request: None,
             status: None,

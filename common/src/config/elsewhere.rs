@@ -2,68 +2,89 @@
 
 /// The beginnings of flags' names, and what does the same. The first that fits counts.
 const INSTEAD: [(&str, &str); 32] = [
-    ("httpauth.", "users are set up by --auth.config"),
-    ("metricsauthkey", "users are set up by --auth.config"),
-    ("flagsauthkey", "users are set up by --auth.config"),
-    ("pprofauthkey", "users are set up by --auth.config"),
-    ("forceflushauthkey", "users are set up by --auth.config"),
-    ("forcemergeauthkey", "users are set up by --auth.config"),
-    ("partitionmanageauthkey", "users are set up by --auth.config"),
-    ("deleteauthkey", "users are set up by --auth.config"),
+    ("httpauth.", "configure users with --auth.config"),
+    ("metricsauthkey", "configure users with --auth.config"),
+    ("flagsauthkey", "configure users with --auth.config"),
+    ("pprofauthkey", "configure users with --auth.config"),
+    ("forceflushauthkey", "configure users with --auth.config"),
+    ("forcemergeauthkey", "configure users with --auth.config"),
+    ("partitionmanageauthkey", "configure users with --auth.config"),
+    ("deleteauthkey", "configure users with --auth.config"),
     (
         "memory.allowed",
-        "leave it out: memory is divided by what there is; --storage.pageCacheBytes sets the largest cache",
+        "remove it: memory limits are derived from the available memory; --storage.pageCacheBytes sets the largest cache",
     ),
-    ("mtls", "certificates of nodes are demanded by --internal.tlsCAFile"),
-    ("storagenode.username", "nodes know each other by --cluster.secretFile"),
-    ("storagenode.password", "nodes know each other by --cluster.secretFile"),
+    (
+        "mtls",
+        "use --internal.tlsCAFile to require client certificates from nodes",
+    ),
+    (
+        "storagenode.username",
+        "nodes authenticate each other with --cluster.secretFile",
+    ),
+    (
+        "storagenode.password",
+        "nodes authenticate each other with --cluster.secretFile",
+    ),
     (
         "storagenode.bearertoken",
-        "nodes know each other by --cluster.secretFile",
+        "nodes authenticate each other with --cluster.secretFile",
     ),
     (
         "storagenode.passwordfile",
-        "nodes know each other by --cluster.secretFile",
+        "nodes authenticate each other with --cluster.secretFile",
     ),
     (
         "servicegraph.",
-        "leave it out: the service graph is made of the stored spans",
+        "remove it: the service graph is computed from the stored spans",
     ),
     (
         "inmemorydataflushinterval",
-        "leave it out: spans are in the log at once, which --storage.walSync is about",
+        "remove it: spans are written to the WAL immediately; see --storage.walSync",
     ),
-    ("insert.indexflushinterval", "leave it out: spans are found at once"),
-    ("search.latencyoffset", "leave it out: spans are found at once"),
-    ("search.tracesearchstep", "leave it out: traces are found by an index"),
-    ("search.tracemaxdurationwindow", "leave it out: traces are found whole"),
+    (
+        "insert.indexflushinterval",
+        "remove it: spans are searchable immediately",
+    ),
+    ("search.latencyoffset", "remove it: spans are searchable immediately"),
+    ("search.tracesearchstep", "remove it: traces are looked up in an index"),
+    (
+        "search.tracemaxdurationwindow",
+        "remove it: lookups always return the whole trace",
+    ),
     (
         "search.traceserviceandspannamelookbehind",
-        "leave it out: names of all stored spans are known",
+        "remove it: names are listed from all stored spans",
     ),
     (
         "search.streamfieldslookbehind",
-        "leave it out: names of all stored spans are known",
+        "remove it: names are listed from all stored spans",
     ),
     (
         "search.fieldslookbehind",
-        "leave it out: names of all stored spans are known",
+        "remove it: names are listed from all stored spans",
     ),
     (
         "search.maxquerytimerange",
-        "queries are bounded by --search.maxQueryDuration and --search.maxMemoryPerQuery",
+        "queries are limited by --search.maxQueryDuration and --search.maxMemoryPerQuery",
     ),
     (
         "insert.maxfieldsperline",
-        "spans are bounded by --insert.maxAttributesPerSpan",
+        "spans are limited by --insert.maxAttributesPerSpan",
     ),
-    ("insert.disablecompression", "leave it out"),
-    ("select.disablecompression", "leave it out"),
-    ("insert.disable", "run vtselect alone, or refuse it by --auth.config"),
-    ("select.disable", "run vtinsert alone, or refuse it by --auth.config"),
-    ("pushmetrics.", "metrics are read at /metrics"),
-    ("loggertimezone", "leave it out: the log has times in UTC"),
-    ("defaultmsgvalue", "leave it out: spans have no message"),
+    ("insert.disablecompression", "remove it"),
+    ("select.disablecompression", "remove it"),
+    (
+        "insert.disable",
+        "run only vtselect, or deny inserts with --auth.config",
+    ),
+    (
+        "select.disable",
+        "run only vtinsert, or deny queries with --auth.config",
+    ),
+    ("pushmetrics.", "scrape metrics from /metrics"),
+    ("loggertimezone", "remove it: log timestamps are always in UTC"),
+    ("defaultmsgvalue", "remove it: spans have no message field"),
 ];
 
 /// What does the same as a flag of VictoriaTraces, or as the variable or key of one.
@@ -84,7 +105,7 @@ mod tests {
     #[test]
     fn flags_of_victoriatraces_are_known_in_all_their_forms() {
         for name in ["httpAuth.username", "VT_httpAuth_username", "metricsAuthKey"] {
-            assert_eq!(instead_of(name), Some("users are set up by --auth.config"), "{name}");
+            assert_eq!(instead_of(name), Some("configure users with --auth.config"), "{name}");
         }
         assert_eq!(instead_of("storageDataPaht"), None);
     }

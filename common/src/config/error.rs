@@ -24,10 +24,10 @@ pub enum ConfigError {
     #[error("unexpected argument {0:?}: flags begin with one or two dashes")]
     NotAFlag(String),
     /// A flag without its value.
-    #[error("the flag --{0} needs a value")]
+    #[error("the flag --{0} requires a value")]
     MissingValue(String),
     /// A value that its flag does not accept.
-    #[error("bad value {value:?} for --{name}, set by {origin}: {reason}")]
+    #[error("invalid value {value:?} for --{name}, set by {origin}: {reason}")]
     BadValue {
         name: String,
         value: String,

@@ -29,7 +29,7 @@ pub(super) fn read(
         let Some(definition) = definitions.get(&key) else {
             if let Some((table, name)) = below_a_table(definitions, &key) {
                 return Err(refuse(format!(
-                    "there is no {key}; if {name} is meant, put it above [{table}]"
+                    "unknown key {key}; if you mean {name}, put it above [{table}]"
                 )));
             }
             return Err(ConfigError::UnknownKey {

@@ -25,13 +25,13 @@ pub enum Loaded<C> {
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Configuration")]
 struct LoaderConfig {
-    /// TOML file with settings. Its keys are the names of flags. Environment variables and flags override it
+    /// TOML configuration file whose keys are flag names. Environment variables and flags override it
     #[arg(long = "config", value_name = "PATH")]
     config: Option<PathBuf>,
-    /// Read flags from environment variables, too. Can be set on the command line only
+    /// Also read flags from environment variables. Can be set only on the command line
     #[arg(long = "envflag.enable", default_value = "true")]
     envflag_enable: bool,
-    /// Prefix of the environment variables that set flags. Can be set on the command line only
+    /// Prefix of the environment variables that set flags. Can be set only on the command line
     #[arg(long = "envflag.prefix", default_value = DEFAULT_PREFIX, value_name = "PREFIX")]
     envflag_prefix: String,
 }
@@ -126,7 +126,7 @@ fn read_environment(
             name: name.clone(),
             value: set.value.clone(),
             origin: Source::Environment(set.variable.clone()),
-            reason: "it can be set on the command line only".to_owned(),
+            reason: "it can be set only on the command line".to_owned(),
         }),
         None => Ok(found),
     }
@@ -215,7 +215,10 @@ fn refused(error: &clap::Error, settings: &Settings) -> ConfigError {
         .get(&name)
         .map_or(Source::Default, |setting| setting.source.clone());
     let (value, reason) = match super::effective::is_secret(&name) {
-        true => (MASK.to_owned(), "it is not of the flag's form".to_owned()),
+        true => (
+            MASK.to_owned(),
+            "it does not have the format that the flag expects".to_owned(),
+        ),
         false => (without_secrets(value), without_secrets(&reason(error, value))),
     };
     ConfigError::BadValue {
@@ -246,9 +249,9 @@ fn whole_number(value: &str) -> String {
     let digits = value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len());
     match value.get(..digits) {
         Some(number) if !number.is_empty() => {
-            format!("expected a whole number without anything behind it, such as {number}")
+            format!("expected an integer without a suffix, such as {number}")
         }
-        _ => "expected a whole number, such as 10".to_owned(),
+        _ => "expected an integer, such as 10".to_owned(),
     }
 }
 
@@ -278,9 +281,10 @@ fn effective(definitions: &Definitions, matches: &ArgMatches, settings: &Setting
 
 fn help(command: Command, definitions: &Definitions) -> String {
     let rule = format!(
-        "Flags are written with one or two dashes, as -flag=value or -flag value. Each can also be set by an environment \
-         variable, {DEFAULT_PREFIX} followed by the flag's name with dots as underscores, in any case; and in the TOML file \
-         named by --config, under the flag's name. Flags override variables, variables the file, the file the defaults."
+        "Flags take one or two dashes, as in --flag=value or --flag value. Each flag can also be set by an \
+         environment variable ({DEFAULT_PREFIX} followed by the flag name with dots replaced by underscores, \
+         case-insensitive), or under its name in the TOML file given by --config. Precedence, highest first: command \
+         line, environment, file, defaults."
     );
     let command = command.mut_args(|arg| help_of_flag(arg, definitions));
     command.after_help(rule).render_help().to_string()

@@ -38,7 +38,7 @@ pub struct Period {
 
 /// A text that is not a length of time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a length of time such as 7d, 12h, 1h30m or 250ms, got {0:?}")]
+#[error("expected a duration such as 7d, 12h, 1h30m or 250ms, got {0:?}")]
 pub struct PeriodError(String);
 
 impl Period {

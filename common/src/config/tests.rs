@@ -156,7 +156,7 @@ fn unknown_names_suggest_the_nearest() {
     assert_eq!(refuse(&["--qqq"], &[]), "unknown flag --qqq");
     assert_eq!(
         refuse(&["-httpAuth.username=ann"], &[]),
-        "unknown flag --httpAuth.username; users are set up by --auth.config"
+        "unknown flag --httpAuth.username; configure users with --auth.config"
     );
     assert_eq!(
         refuse(&[], &[("VT_STORAGE_WALSINK", "off")]),
@@ -168,7 +168,7 @@ fn unknown_names_suggest_the_nearest() {
     assert!(message.ends_with("; did you mean search.maxTraces?"), "{message}");
     let (_dir, config_flag) = file("[search]\nmaxTraces = 5\nstorageDataPath = \"/x\"\n");
     let message = refuse(&[&config_flag], &[]);
-    let expected = "there is no search.storageDataPath; if storageDataPath is meant, put it above [search]";
+    let expected = "unknown key search.storageDataPath; if you mean storageDataPath, put it above [search]";
     assert!(message.ends_with(expected), "{message}");
 }
 
@@ -185,23 +185,23 @@ fn words_are_known_in_any_case() {
 fn bad_values_name_the_flag_and_the_layer() {
     assert_eq!(
         refuse(&["-retentionPeriod=soon"], &[]),
-        "bad value \"soon\" for --retentionPeriod, set by command line: expected a length of time such as 7d, 12h, 1h30m or 250ms, got \"soon\""
+        "invalid value \"soon\" for --retentionPeriod, set by command line: expected a duration such as 7d, 12h, 1h30m or 250ms, got \"soon\""
     );
     assert_eq!(
         refuse(&[], &[("VT_search_maxTraces", "-1")]),
-        "bad value \"-1\" for --search.maxTraces, set by environment variable VT_search_maxTraces: -1 is not in 0..=4294967295"
+        "invalid value \"-1\" for --search.maxTraces, set by environment variable VT_search_maxTraces: -1 is not in 0..=4294967295"
     );
     assert_eq!(
         refuse(&["-storage.walSync=never"], &[]),
-        "bad value \"never\" for --storage.walSync, set by command line: expected one of interval, always, off"
+        "invalid value \"never\" for --storage.walSync, set by command line: expected one of interval, always, off"
     );
     assert_eq!(
         refuse(&["-search.maxTraces=90%"], &[]),
-        "bad value \"90%\" for --search.maxTraces, set by command line: expected a whole number without anything behind it, such as 90"
+        "invalid value \"90%\" for --search.maxTraces, set by command line: expected an integer without a suffix, such as 90"
     );
     let message = refuse(&["-insert.disable=maybe"], &[]);
     assert!(
-        message.starts_with("bad value \"maybe\" for --insert.disable, set by command line: expected one of"),
+        message.starts_with("invalid value \"maybe\" for --insert.disable, set by command line: expected one of"),
         "{message}"
     );
 }
@@ -215,7 +215,7 @@ fn what_is_no_flag_is_refused() {
     assert!(refuse(&["--"], &[]).starts_with("unexpected argument"));
     assert_eq!(
         refuse(&["-storageDataPath"], &[]),
-        "the flag --storageDataPath needs a value"
+        "the flag --storageDataPath requires a value"
     );
 }
 
@@ -246,7 +246,7 @@ fn variables_can_be_switched_off_or_renamed_on_the_command_line() {
             .max_traces,
         3
     );
-    assert!(refuse(&[], &[("VT_envflag_prefix", "X_")]).contains("command line only"));
+    assert!(refuse(&[], &[("VT_envflag_prefix", "X_")]).contains("only on the command line"));
 }
 
 #[test]
@@ -292,7 +292,7 @@ fn help_lists_flags_with_defaults_and_variables() {
             "--search.maxTraces <VALUE> Traces per search [env: VT_search_maxTraces] [default: 1000]",
             "--insert.disable",
             "VT_insert_disable",
-            "Each can also be set by an environment variable, VT_",
+            "Each flag can also be set by an environment variable (VT_",
         ] {
             assert!(words.contains(part), "{part:?} is missing in:\n{help}");
         }

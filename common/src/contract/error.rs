@@ -45,7 +45,7 @@ pub enum QueryError {
         what: Cow<'static, str>,
     },
     /// Too many queries at once. HTTP 429.
-    #[error("too many queries at once: {0}")]
+    #[error("too many concurrent queries: {0}")]
     Overloaded(String),
     /// Some of the data cannot be reached. HTTP 502.
     #[error("unavailable: {0}")]
@@ -59,6 +59,6 @@ impl QueryError {
     /// For an answer of another form than its plan's.
     #[must_use]
     pub fn unexpected() -> Self {
-        Self::Storage("it answered something else than was asked".to_owned())
+        Self::Storage("the response does not match the query".to_owned())
     }
 }

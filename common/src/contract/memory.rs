@@ -109,7 +109,7 @@ impl SharedMemory {
 
     fn refusal(&self) -> QueryError {
         QueryError::Overloaded(format!(
-            "large queries hold all of the {} bytes of memory that there are for queries; see {}",
+            "large queries are using all {} bytes of query memory; see {}",
             self.limit, self.flag
         ))
     }

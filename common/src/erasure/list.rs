@@ -31,7 +31,7 @@ pub enum Verdict {
 
 /// Why a text is no list.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("this is no list of an erasure: line {line}: {why}")]
+#[error("invalid erasure list: line {line}: {why}")]
 pub struct BadList {
     line: usize,
     why: String,
@@ -168,7 +168,10 @@ impl ErasureList {
         let mut lines = std::str::from_utf8(text).map_err(|error| bad(1, &error))?.lines();
         let header: Header = serde_json::from_str(lines.next().unwrap_or_default()).map_err(|error| bad(1, &error))?;
         if header.format != FORMAT {
-            let why = format!("it has format {}; this program knows {FORMAT}", header.format);
+            let why = format!(
+                "the list has format {}, but this release supports format {FORMAT}",
+                header.format
+            );
             return Err(bad(1, &why));
         }
         let tenant = header.tenant.parse().map_err(|error| bad(1, &error))?;
@@ -179,7 +182,11 @@ impl ErasureList {
                 .insert(entry.ok_or_else(|| bad(number, &"expected an entry"))?);
         }
         if list.len() != header.entries {
-            let why = format!("it names {} entries, and {} follow", header.entries, list.len());
+            let why = format!(
+                "the header declares {} entries, but the list has {}",
+                header.entries,
+                list.len()
+            );
             return Err(bad(1, &why));
         }
         Ok(list)

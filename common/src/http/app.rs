@@ -159,13 +159,13 @@ impl App {
         if let Some(needs) = &self.needs
             && let Err(refused) = refuse_cross_site(needs, &request)
         {
-            Trail::of(request.extensions()).refused("an order from a web page of another site");
+            Trail::of(request.extensions()).refused("cross-site admin request from a browser");
             return Ok(refused.into_response());
         }
         if let (Some(needs), Some(hosts)) = (&self.needs, &self.hosts)
             && let Err(refused) = hosts.check(needs, &request)
         {
-            Trail::of(request.extensions()).refused("a browser came by a name that is not in --http.hostNames");
+            Trail::of(request.extensions()).refused("browser request for a host name that is not in --http.hostNames");
             return Ok(refused.into_response());
         }
         if let Some(gate) = &self.gate

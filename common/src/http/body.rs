@@ -11,7 +11,7 @@ use tokio::time::{Sleep, sleep};
 /// Why a body has no more frames.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
-    #[error("the body did not arrive within {0} (--http.readTimeout)")]
+    #[error("the request body was not received within {0} (--http.readTimeout)")]
     Slow(Period),
     #[error("the body is larger than {0}")]
     TooLarge(ByteSize),

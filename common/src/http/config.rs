@@ -14,8 +14,8 @@ pub struct HttpConfig {
     /// Prefix of all HTTP paths, such as /traces. Set it if a proxy forwards paths with this prefix
     #[arg(long = "http.pathPrefix", default_value = "", value_name = "PATH")]
     pub http_path_prefix: PathPrefix,
-    /// How long the server keeps accepting connections after /health and /-/ready begin to answer 503. Set it to the
-    /// time that load balancers take to notice
+    /// How long the server keeps accepting connections at shutdown after /health and /-/ready start returning 503. Set
+    /// it to the time that load balancers need to notice
     #[arg(long = "http.shutdownDelay", default_value = "0s", value_parser = Period::parse_seconds, value_name = "PERIOD")]
     pub http_shutdown_delay: Period,
     /// How long running requests may take to finish when the server stops
@@ -28,7 +28,7 @@ pub struct HttpConfig {
     pub http_max_graceful_shutdown: Period,
     /// How long a connection may stay idle before its first request and between requests, and how long a client may
     /// take to send the headers of a request. 0: no limit. HTTP/2 connections stay open between requests as long as the
-    /// client answers pings
+    /// client responds to pings
     #[arg(
         long = "http.idleConnTimeout",
         default_value = "1m",
@@ -36,8 +36,8 @@ pub struct HttpConfig {
         value_name = "PERIOD"
     )]
     pub http_idle_conn_timeout: Period,
-    /// How long a client may take to send the body of a request. 0: no limit. For all requests to programs that receive
-    /// spans, --insert.readTimeout counts if it is longer
+    /// How long a client may take to send the body of a request. 0: no limit. On components that receive spans,
+    /// --insert.readTimeout applies to all requests instead if it is longer
     #[arg(
         long = "http.readTimeout",
         default_value = "1m",
@@ -45,8 +45,8 @@ pub struct HttpConfig {
         value_name = "PERIOD"
     )]
     pub http_read_timeout: Period,
-    /// Maximum number of open connections per listener. Further connections are closed at once. The limit is never more
-    /// than a fifth of the number of files that the process may open (ulimit -Hn)
+    /// Maximum number of open connections per listener. Further connections are closed immediately. The limit is capped
+    /// at a fifth of the process's open file limit (ulimit -Hn)
     #[arg(long = "http.maxConnections", default_value_t = 10_000, value_name = "CONNECTIONS")]
     pub http_max_connections: u32,
     #[command(flatten)]
@@ -61,8 +61,8 @@ pub struct HttpConfig {
 #[derive(clap::Args, Clone, Copy, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct ConnectionAgeConfig {
-    /// How long a connection may be used, give or take a tenth. Then its client has to open another one, which gives new
-    /// servers behind a load balancer their share. Requests in progress are finished. 0: no limit
+    /// Maximum age of a connection, plus or minus 10%. The client must then reconnect, which spreads load to new
+    /// servers behind a load balancer. Requests in progress are completed. 0: no limit
     #[arg(
         long = "http.connTimeout",
         default_value = "2m",

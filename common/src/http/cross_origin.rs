@@ -17,7 +17,7 @@ pub struct Site(String);
 
 /// A text that names no site.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a site such as https://shop.example, or *, got {0:?}")]
+#[error("expected an origin such as https://shop.example, or *, got {0:?}")]
 pub struct SiteError(String);
 
 impl FromStr for Site {

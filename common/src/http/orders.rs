@@ -27,7 +27,7 @@ async fn check(State(guard): State<Guard>, request: Request, next: Next) -> Resp
         return next.run(request).await;
     }
     let Some(orders) = guard.orders else {
-        return (StatusCode::FORBIDDEN, "this program takes no orders\n").into_response();
+        return (StatusCode::FORBIDDEN, "this component does not accept admin requests\n").into_response();
     };
     // A proxy's prefix is no longer in the address that routes go by, and the client has signed what it asked for.
     let asked = request.extensions().get::<AskedPath>();

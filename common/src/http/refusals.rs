@@ -35,7 +35,7 @@ impl Refusals {
             && self.0.is_due((sender.map(|sender| sender.ip()), refused.http))
         {
             let status = refused.http.as_u16();
-            tracing::warn!(sender = %ShownPeer(sender), path, status, reason = refused.message, "request refused");
+            tracing::warn!(sender = %ShownPeer(sender), path, status, reason = refused.message, "request rejected");
         }
     }
 }

@@ -93,7 +93,7 @@ pub async fn serve(
         tracing::warn!(
             listener = name,
             connections = connections.len(),
-            "cutting off requests that did not finish"
+            "aborting requests that did not finish in time"
         );
     }
     connections.shutdown().await;
@@ -133,7 +133,7 @@ impl Server {
         let open = metrics::gauge!("vt_tcp_connections", "listener" => name);
         open.increment(1);
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(listener = name, %error, "cannot switch off Nagle's algorithm");
+            tracing::debug!(listener = name, %error, "cannot disable Nagle's algorithm");
         }
         if let Some(stream) = self.open(stream).await {
             self.talk(stream, peer).await;

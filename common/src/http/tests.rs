@@ -349,7 +349,7 @@ async fn bodies_that_do_not_arrive_are_not_waited_for() {
     let end = tokio::time::timeout(Duration::from_secs(100), stream.read_to_string(&mut answer)).await;
     assert!(end.is_ok(), "the connection stays open: {answer}");
     assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-    assert!(answer.contains("did not arrive within 1m"), "{answer}");
+    assert!(answer.contains("was not received within 1m"), "{answer}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,13 +17,11 @@ const SHORTEST_KEY: usize = 16;
 /// Why there are no rules.
 #[derive(Debug, thiserror::Error)]
 pub enum MaskError {
-    #[error("cannot read {path:?} for masking: {error}")]
+    #[error("cannot read the masking file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("bad rules for masking in {path:?}: {reason}")]
+    #[error("invalid masking rules in {path:?}: {reason}")]
     Bad { path: PathBuf, reason: String },
-    #[error(
-        "the key for hashes in {0:?} has less than {SHORTEST_KEY} characters: make one with `openssl rand -hex 32`"
-    )]
+    #[error("the hash key in {0:?} has fewer than {SHORTEST_KEY} characters: generate one with `openssl rand -hex 32`")]
     ShortKey(PathBuf),
 }
 
@@ -79,7 +77,7 @@ struct RuleForm {
 }
 
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a text in quotes, or a list of such")]
+#[serde(untagged, expecting = "expected a quoted string or a list of strings")]
 enum Texts {
     One(String),
     Many(Vec<String>),
@@ -134,11 +132,11 @@ fn texts(field: &str, given: Option<Texts>) -> Result<Vec<String>, String> {
     };
     let texts: Vec<String> = texts.iter().map(|text| text.trim().to_owned()).collect();
     if texts.is_empty() || texts.iter().any(String::is_empty) {
-        return Err(format!("`{field}` is empty, or has an empty name"));
+        return Err(format!("`{field}` is empty, or contains an empty name"));
     }
     match texts.iter().find(|text| text.contains([',', '\\', '|', '^'])) {
         Some(text) => Err(format!(
-            "`{field}` has {text:?}: write several names as [\"a\", \"b\"], and * for any text in a name"
+            "`{field}` contains {text:?}: write several names as [\"a\", \"b\"], and use * as a wildcard in a name"
         )),
         None => Ok(texts),
     }
@@ -147,7 +145,7 @@ fn texts(field: &str, given: Option<Texts>) -> Result<Vec<String>, String> {
 fn rule(form: RuleForm) -> Result<Rule, String> {
     let attributes = texts("attributes", form.attributes)?;
     let target = match (&form.builtin, &form.pattern) {
-        (Some(_), Some(_)) => return Err("it has both `builtin` and `pattern`: make two rules".to_owned()),
+        (Some(_), Some(_)) => return Err("it has both `builtin` and `pattern`: split it into two rules".to_owned()),
         (Some(name), None) => Target::Builtin(Builtin::named(name)?),
         (None, Some(text)) => Target::Pattern(pattern(text)?),
         (None, None) if attributes.is_empty() => return Err("it needs `attributes`, `pattern` or `builtin`".to_owned()),
@@ -157,7 +155,7 @@ fn rule(form: RuleForm) -> Result<Rule, String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
     if !(1..=LONGEST_NAME).contains(&name.len()) || !name.bytes().all(is_plain) {
         return Err(format!(
-            "a name has 1 to {LONGEST_NAME} Latin letters, digits, '_', '-' and '.'"
+            "the name must have 1 to {LONGEST_NAME} Latin letters, digits, '_', '-' and '.'"
         ));
     }
     Ok(Rule {
@@ -171,7 +169,7 @@ fn rule(form: RuleForm) -> Result<Rule, String> {
 
 fn pattern(text: &str) -> Result<Regex, String> {
     if text.contains('\u{8}') {
-        return Err("between double quotes \\b is a backspace: put the pattern in single quotes".to_owned());
+        return Err("in double quotes, \\b is a backspace: put the pattern in single quotes".to_owned());
     }
     if text.is_empty() {
         return Err("the pattern is empty".to_owned());
@@ -196,21 +194,21 @@ fn add(builtin: Builtin, list: &mut Vec<Rule>) {
 
 fn check(list: &[Rule], has_key: bool) -> Result<(), String> {
     if list.is_empty() {
-        return Err("there is no rule in it. Begin with the line: builtin = \"all\"".to_owned());
+        return Err("the file has no rules. Start with the line: builtin = \"all\"".to_owned());
     }
     if list.len() > MOST_RULES {
         return Err(format!(
-            "there are more than {MOST_RULES} rules: one rule can have many attributes"
+            "there are more than {MOST_RULES} rules: combine some, as one rule can list many attributes"
         ));
     }
     for (place, rule) in list.iter().enumerate() {
         let name = &rule.name;
         if list.iter().take(place).any(|other| other.name == *name) {
-            return Err(format!("two rules are called {name:?}: give one another `name`"));
+            return Err(format!("two rules are named {name:?}: give one a different `name`"));
         }
         if rule.action == Action::Hash && !has_key {
             return Err(format!(
-                "the rule {name:?} hashes, which needs a key (--mask.hashKeyFile)"
+                "the rule {name:?} hashes values, which requires a key (--mask.hashKeyFile)"
             ));
         }
     }

@@ -6,13 +6,13 @@
 pub enum WireError {
     #[error("truncated protobuf message")]
     Truncated,
-    #[error("bad protobuf varint")]
+    #[error("invalid protobuf varint")]
     BadVarint,
-    #[error("bad protobuf tag")]
+    #[error("invalid protobuf tag")]
     BadTag,
-    #[error("bad protobuf wire type {wire} for field {field}")]
+    #[error("invalid protobuf wire type {wire} for field {field}")]
     WrongType { field: u32, wire: u32 },
-    #[error("field {0} is not valid utf-8")]
+    #[error("field {0} is not valid UTF-8")]
     NotUtf8(u32),
     #[error("protobuf message nested too deeply")]
     TooDeep,

@@ -22,6 +22,6 @@ pub enum SetupError {
     Tenancy(#[from] TenancyError),
     #[error(transparent)]
     Secret(#[from] SecretError),
-    #[error("no storage node is given: --storageNode=host:port")]
+    #[error("no storage node is configured: set --storageNode=host:port")]
     NoStorageNode,
 }

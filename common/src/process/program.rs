@@ -78,7 +78,7 @@ where
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!("{name} stops: {error}");
+            tracing::error!("{name} is exiting: {error}");
             ExitCode::FAILURE
         }
     }
@@ -119,7 +119,7 @@ fn log_start(name: &str, flags: &EffectiveFlags) {
         let variables = flags.ignored().join(", ");
         tracing::info!(
             variables,
-            "ignored environment variables for flags that only other programs have"
+            "ignored environment variables for flags that only other components have"
         );
     }
     for warning in flags.without_effect() {

@@ -144,7 +144,7 @@ impl Filter {
     pub(super) fn check_alone(&self) -> Result<(), QueryError> {
         match self.needs_trace() {
             true => Err(QueryError::Invalid(
-                "a condition on a span's parent or trace is possible only where traces are searched for".into(),
+                "a condition on a span's parent or trace is supported only in trace searches".into(),
             )),
             false => self.check(),
         }
@@ -196,7 +196,7 @@ pub(super) fn check_multi_valued(columns: usize) -> Result<(), QueryError> {
     match columns <= MAX_MULTI_VALUED {
         true => Ok(()),
         false => Err(QueryError::Invalid(format!(
-            "one comparison or computation reads {columns} attributes of any event or link; {MAX_MULTI_VALUED} are allowed"
+            "one comparison or computation reads {columns} attributes of any event or link; at most {MAX_MULTI_VALUED} are allowed"
         ))),
     }
 }

@@ -113,7 +113,7 @@ impl Plan {
             Shape::Differences(query) | Shape::DifferencesOf(query, _) => query.selection.check_alone()?,
             Shape::DifferencesOverTime(DifferencesQuery { time: None, .. }, _) | Shape::DifferencesOverTime(_, 0) => {
                 return Err(QueryError::Invalid(
-                    "differences over time need intervals and values".into(),
+                    "differences over time require time intervals and at least one value".into(),
                 ));
             }
             Shape::DifferencesOverTime(query, _) => query.selection.check_alone()?,

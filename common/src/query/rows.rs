@@ -33,7 +33,7 @@ impl RowsQuery {
 pub(super) fn check_column(column: &Column) -> Result<(), QueryError> {
     match column {
         Column::Event { index: None, .. } | Column::Link { index: None, .. } => Err(QueryError::Invalid(format!(
-            "a row has many values of {column:?}: only filters may ask for any of them"
+            "{column:?} has multiple values per row: it can be used without an index only in filters"
         ))),
         _ => Ok(()),
     }

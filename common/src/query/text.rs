@@ -40,7 +40,7 @@ impl TextMatch {
                 regex::RegexBuilder::new(pattern)
                     .size_limit(regexp::SIZE_LIMIT)
                     .build()
-                    .map_err(|e| QueryError::Invalid(format!("bad regular expression {pattern:?}: {e}")))?,
+                    .map_err(|e| QueryError::Invalid(format!("invalid regular expression {pattern:?}: {e}")))?,
             ),
         })
     }

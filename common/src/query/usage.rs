@@ -64,9 +64,9 @@ impl UsageQuery {
 
     pub(super) fn check(&self) -> Result<(), QueryError> {
         match self {
-            Self::Spans(query) if !query.bounds.is_sorted() => {
-                Err(QueryError::Invalid("the times that cut usage do not ascend".into()))
-            }
+            Self::Spans(query) if !query.bounds.is_sorted() => Err(QueryError::Invalid(
+                "the time boundaries of a usage query are not in ascending order".into(),
+            )),
             Self::Spans(query) => query.by.iter().try_for_each(check_column),
             Self::Disk | Self::Rewritten(_) => Ok(()),
         }

@@ -20,7 +20,7 @@ const MAX_PART: u64 = 4 << 30;
 const LARGE: usize = 64 << 10;
 
 /// What is said of memory for frames.
-const RECEIVING: &str = "receiving an answer";
+const RECEIVING: &str = "receiving a response";
 
 /// The frames of one thing that a node sends back, in the schema of the question. Takes the processor for milliseconds when a part is large.
 ///
@@ -116,7 +116,7 @@ impl Assembly {
             self.context.cost().add(BucketCost { requests, price });
             return match self.part {
                 None => Ok(Some(Received::End { in_sync: end.in_sync })),
-                Some(_) => Err(broken("it ends within a part")),
+                Some(_) => Err(broken("the stream ends in the middle of a part")),
             };
         }
         let more = frame.more;
@@ -133,7 +133,7 @@ impl Assembly {
         }
         match part.data.len() as u64 == part.data_length {
             true => Ok(Some(Received::Part(part))),
-            false => Err(broken("a part is cut off")),
+            false => Err(broken("a part is truncated")),
         }
     }
 }
@@ -178,12 +178,12 @@ impl EncodedPart {
             ..
         } = frame;
         if length > MAX_PART || data_length > MAX_PART || !compressed && length != data_length {
-            return Err(broken("a part has no such length"));
+            return Err(broken("a part has an invalid length"));
         }
         let mut part = Self {
             data: Data::One(Bytes::new()),
             data_length,
-            length: usize::try_from(length).map_err(|_| broken("a part has no such length"))?,
+            length: usize::try_from(length).map_err(|_| broken("a part has an invalid length"))?,
             compressed,
             resources: of.resources.clone(),
             schema: of.schema,
@@ -207,7 +207,7 @@ impl EncodedPart {
 
     fn count(&mut self, more: usize) -> Result<(), QueryError> {
         if (self.data.len() + more) as u64 > self.data_length {
-            return Err(broken("a part is longer than it says"));
+            return Err(broken("a part is longer than its declared length"));
         }
         self.memory.grow(more)
     }
@@ -266,5 +266,5 @@ impl Drop for Reserved {
 }
 
 fn broken(what: &str) -> QueryError {
-    QueryError::Unavailable(format!("an answer between nodes: {what}"))
+    QueryError::Unavailable(format!("invalid response between nodes: {what}"))
 }

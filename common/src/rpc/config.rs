@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 /// Where the storage nodes are, for those that are none.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct StorageNodesConfig {
-    /// Addresses of storage nodes, as host:port, separated by commas; the flag can be repeated. One host name can stand
-    /// for several nodes. One reachable node is enough: it names the others
+    /// Comma-separated addresses of storage nodes, as host:port; the flag can be repeated. A host name may resolve to
+    /// several nodes. One reachable node is enough: the others are discovered through it
     #[arg(long = "storageNode", value_name = "ADDR", value_parser = node_address)]
     pub storage_node: Vec<String>,
     #[command(flatten)]
@@ -22,9 +22,9 @@ pub struct StorageNodesConfig {
 /// What the nodes of a cluster know of each other.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct SecretConfig {
-    /// File with the secret that the nodes of a cluster show each other, the same on all nodes. Without it, a node
-    /// trusts everyone who can connect. Each line is a secret: the node shows the first one and accepts all. The file
-    /// is read again when it changes
+    /// File with the shared secret that cluster nodes use to authenticate each other, the same on all nodes. Without
+    /// it, a node trusts anyone who can connect. Each line is a secret: the node sends the first one and accepts all of
+    /// them. The file is reloaded when it changes
     #[arg(long = "cluster.secretFile", value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
 }
@@ -32,9 +32,9 @@ pub struct SecretConfig {
 /// Why there is no secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    #[error("cannot read the cluster's secret from {path:?}: {error}")]
+    #[error("cannot read the cluster secret from {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("the cluster's secret in {0:?} is empty")]
+    #[error("the cluster secret in {0:?} is empty")]
     Empty(PathBuf),
 }
 
@@ -67,7 +67,8 @@ fn read(path: &Path) -> Result<Secrets, SecretError> {
 pub fn node_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     if text.starts_with("https://") {
-        let why = "expected an address such as host:10491; TLS is switched on by --storageNode.tls, between storage nodes by --internal.tls";
+        let why = "expected an address such as host:10491; enable TLS with --storageNode.tls, or with --internal.tls \
+             between storage nodes";
         return Err(why.to_owned());
     }
     let text = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');

@@ -136,7 +136,7 @@ impl Credentials {
         match expected.as_bytes().ct_eq(shown).into() {
             true => Ok(()),
             false => Err(Status::unauthenticated(
-                "only members of the cluster may ask this, and the caller does not show their key",
+                "only cluster members may make this request, and the caller did not present the members' key",
             )),
         }
     }
@@ -153,7 +153,8 @@ impl Credentials {
         match matches!(secret, Some(Shown::Known)) || self.demands_certificates || is_member {
             true => Ok(()),
             false => Err(Status::unauthenticated(
-                "storage nodes erase or thin only for select nodes that prove who they are: give all nodes --cluster.secretFile",
+                "storage nodes accept erasure and downsampling requests only from authenticated select nodes: set \
+                 --cluster.secretFile on all nodes",
             )),
         }
     }
@@ -183,7 +184,7 @@ impl Credentials {
     pub(super) fn admit_connection(&self, extensions: &Extensions) -> Result<(), Status> {
         if self.demands_certificates && extensions.get::<VerifiedClient>().is_none() {
             return Err(Status::unauthenticated(
-                "the caller has shown no certificate of the cluster",
+                "the caller did not present a client certificate of this cluster",
             ));
         }
         Ok(())
@@ -210,8 +211,12 @@ impl Credentials {
             Some(Shown::Nothing) if self.secret_is_optional => {
                 metrics::counter!("vt_calls_without_secret_total").increment(1);
             }
-            Some(Shown::Nothing) => return Err(Status::unauthenticated("the caller has no cluster secret")),
-            Some(Shown::Unknown) => return Err(Status::unauthenticated("the caller has another cluster's secret")),
+            Some(Shown::Nothing) => return Err(Status::unauthenticated("the caller did not present a cluster secret")),
+            Some(Shown::Unknown) => {
+                return Err(Status::unauthenticated(
+                    "the caller presented a different cluster secret",
+                ));
+            }
         }
         if demand >= Demand::Protocol {
             check_protocol(header(PROTOCOL_KEY), "the caller")?;
@@ -219,12 +224,12 @@ impl Credentials {
         match (header(CLUSTER_KEY), self.cluster()) {
             (Some(theirs), Some(own)) if theirs != own.to_string().as_bytes() => {
                 Err(Status::failed_precondition(format!(
-                    "the caller belongs to cluster {}, this node to {own}",
+                    "the caller belongs to cluster {}, but this node belongs to {own}",
                     String::from_utf8_lossy(theirs)
                 )))
             }
             (None, Some(_)) if demand == Demand::Cluster => Err(Status::failed_precondition(
-                "the caller does not say which cluster it belongs to: only members may ask this",
+                "the caller did not send a cluster id: only cluster members may make this request",
             )),
             _ => Ok(()),
         }
@@ -269,14 +274,14 @@ impl Interceptor for Speaking {
 /// An error for versions that do not understand each other; `who` has said `version`.
 pub(super) fn check_protocol(version: Option<&[u8]>, who: &str) -> Result<(), Status> {
     let version =
-        version.ok_or_else(|| Status::failed_precondition(format!("{who} speaks no protocol of storage nodes")))?;
+        version.ok_or_else(|| Status::failed_precondition(format!("{who} does not use the storage node protocol")))?;
     let number = std::str::from_utf8(version)
         .ok()
         .and_then(|text| text.parse::<u32>().ok());
     match number {
         Some(number) if number.abs_diff(PROTOCOL) <= 1 => Ok(()),
         _ => Err(Status::failed_precondition(format!(
-            "{who} speaks protocol {}, this node {PROTOCOL}: they must be at most one apart",
+            "{who} uses protocol version {}, and this node uses {PROTOCOL}: they may differ by at most one",
             String::from_utf8_lossy(version)
         ))),
     }

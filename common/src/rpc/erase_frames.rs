@@ -39,7 +39,7 @@ fn frames(call: Bytes, data: &Bytes) -> Vec<EraseFrame> {
 
 /// Reads [`frames`]: the call and the data.
 async fn joined(mut frames: Streaming<EraseFrame>) -> Result<(Bytes, Bytes), Status> {
-    let broken = || Status::data_loss("what was said of an erasure is not as long as it should be");
+    let broken = || Status::data_loss("an erasure message does not have its declared length");
     let head = frames.message().await?.ok_or_else(broken)?;
     let length = usize::try_from(head.length).ok().filter(|length| *length <= MAX_LIST);
     let (length, mut data) = (length.ok_or_else(broken)?, BytesMut::new());
@@ -56,7 +56,7 @@ async fn joined(mut frames: Streaming<EraseFrame>) -> Result<(Bytes, Bytes), Sta
 }
 
 fn unreadable(error: serde_json::Error) -> WriteError {
-    WriteError::Unavailable(format!("a message about erasures cannot be read: {error}"))
+    WriteError::Unavailable(format!("cannot decode an erasure message: {error}"))
 }
 
 /// Has a node answer a call.
@@ -86,7 +86,7 @@ async fn ask(node: &RemoteNode, call: &EraseCall, data: &Bytes) -> Result<Bytes,
     match answer.await {
         Ok((_, data)) => Ok(data),
         Err(status) if status.code() == tonic::Code::Unimplemented => Err(WriteError::Invalid(format!(
-            "the storage node at {} runs a release that cannot erase: upgrade it",
+            "the storage node at {} runs a release that does not support erasure: upgrade it",
             node.addr()
         ))),
         Err(status) => Err(status::to_write(&status)),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 fn unreadable(error: serde_json::Error) -> WriteError {
-    WriteError::Unavailable(format!("a message about keep rules cannot be read: {error}"))
+    WriteError::Unavailable(format!("cannot decode a retention rules message: {error}"))
 }
 
 fn message(of: &impl Serialize) -> Result<KeepMessage, WriteError> {
@@ -19,7 +19,7 @@ fn message(of: &impl Serialize) -> Result<KeepMessage, WriteError> {
 }
 
 fn unable() -> Status {
-    Status::unimplemented("this node's store cannot thin days")
+    Status::unimplemented("this node's storage engine does not support downsampling")
 }
 
 /// Has a node report.
@@ -46,7 +46,7 @@ pub async fn take_order(node: Option<Arc<dyn Keeper>>, order: KeepMessage) -> Re
 fn failed(node: &RemoteNode, why: &Status) -> WriteError {
     match why.code() {
         tonic::Code::Unimplemented => WriteError::Invalid(format!(
-            "the storage node at {} runs a release that knows no keep rules: upgrade it",
+            "the storage node at {} runs a release that does not support retention rules: upgrade it",
             node.addr()
         )),
         _ => status::to_write(why),

@@ -52,7 +52,7 @@ pub fn query_of(
 ) -> Result<(NodeQuery, Schema, QueryContext), QueryError> {
     let schema = Schema::of(request.schema).ok_or_else(|| {
         QueryError::Unavailable(format!(
-            "this storage node knows the schemas {:?} of plans and answers, not {}: it runs another release",
+            "this storage node supports the query schemas {:?}, not {}: it runs a different release",
             Schema::offered(),
             request.schema
         ))

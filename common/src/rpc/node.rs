@@ -183,8 +183,8 @@ impl RemoteNode {
         *self.schemas.lock() = greeting.schemas;
         schema.ok_or_else(|| {
             QueryError::Invalid(format!(
-                "the storage node at {} runs release {}, which does not know such queries: storage nodes are upgraded before \
-                 select nodes",
+                "the storage node at {} runs release {}, which does not support this query: upgrade storage nodes \
+                 before select nodes",
                 self.addr, greeting.release
             ))
         })
@@ -218,7 +218,7 @@ fn opened<T>(response: Response<T>) -> Result<T, Status> {
 }
 
 fn greeting(hello: HelloResponse) -> Result<Greeting, Status> {
-    let id = |bytes: &[u8]| messages::id_of(bytes).ok_or_else(|| Status::data_loss("an id has 16 bytes"));
+    let id = |bytes: &[u8]| messages::id_of(bytes).ok_or_else(|| Status::data_loss("an id must have 16 bytes"));
     Ok(Greeting {
         protocol: hello.protocol,
         release: hello.release,
@@ -417,7 +417,7 @@ impl Incoming {
         loop {
             let frame = within(&self.context, self.frames.message()).await?;
             let frame = frame.map_err(|status| status::to_query(&status))?;
-            let frame = frame.ok_or_else(|| QueryError::Unavailable("the answer broke off".to_owned()))?;
+            let frame = frame.ok_or_else(|| QueryError::Unavailable("the response ended unexpectedly".to_owned()))?;
             if let Some(received) = self.assembly.add(frame)? {
                 return Ok(received);
             }

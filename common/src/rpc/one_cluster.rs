@@ -49,8 +49,8 @@ pub(super) async fn compare(addresses: &[String], credentials: &Credentials) {
                 tracing::warn!(
                     ?clusters,
                     used,
-                    "the addresses in --storageNode belong to several clusters, and only one is used; storage nodes form one \
-                     cluster when all are started with the same --cluster.peers"
+                    "the addresses in --storageNode belong to several clusters, and only one is used; to form one \
+                     cluster, start all storage nodes with the same --cluster.peers"
                 );
                 REMINDER
             }

@@ -82,7 +82,7 @@ impl PullAssembly {
         if let Some(end) = frame.end {
             return match self.0 {
                 None => digests_of(&end).map(Some),
-                Some(_) => Err(invalid("it ends within a write")),
+                Some(_) => Err(invalid("the stream ends in the middle of a write")),
             };
         }
         let frame = frame.write.ok_or_else(|| invalid("an empty frame"))?;
@@ -113,5 +113,5 @@ fn digests_of(end: &PullEnd) -> Result<Pulled, WriteError> {
 }
 
 fn invalid(what: &str) -> WriteError {
-    WriteError::Invalid(format!("a transfer between nodes: {what}"))
+    WriteError::Invalid(format!("invalid transfer between nodes: {what}"))
 }

@@ -126,14 +126,14 @@ fn history_message(history: &[PlacementEntry]) -> proto::SlotHistory {
 }
 
 fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
-    let settings = state.settings.ok_or("a state without settings")?;
+    let settings = state.settings.ok_or("the cluster state has no settings")?;
     let members = state
         .members
         .into_iter()
         .map(member_of)
         .collect::<Result<Vec<_>, _>>()?;
     Ok(ClusterState {
-        cluster: ClusterId(id_of(&state.cluster).ok_or("a cluster id has 16 bytes")?),
+        cluster: ClusterId(id_of(&state.cluster).ok_or("a cluster id must have 16 bytes")?),
         version: state.version,
         epoch: Epoch(state.epoch),
         settings: settings_of(&settings)?,
@@ -178,10 +178,10 @@ pub fn duty_of(proto::Duty { holder, beat, until }: proto::Duty) -> Duty {
 fn settings_of(settings: &proto::Settings) -> Result<Settings, &'static str> {
     let slots = u16::try_from(settings.slots).map_err(|_| "too many slots")?;
     if !slots.is_power_of_two() {
-        return Err("the number of slots is no power of two");
+        return Err("the number of slots is not a power of two");
     }
     Ok(Settings {
-        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| "too many copies")?,
+        replication_factor: u8::try_from(settings.replication_factor).map_err(|_| "too many replicas")?,
         slots,
         retention_seconds: settings.retention_seconds,
     })
@@ -192,7 +192,7 @@ fn member_of(member: proto::Member) -> Result<Member, &'static str> {
         id: NodeId(member.id),
         addr: member.addr,
         zone: member.zone,
-        incarnation: Incarnation(id_of(&member.incarnation).ok_or("an incarnation has 16 bytes")?),
+        incarnation: Incarnation(id_of(&member.incarnation).ok_or("an incarnation must have 16 bytes")?),
         state: match (member.draining, member.away) {
             (true, _) => MemberState::Draining,
             (false, true) => MemberState::Away,

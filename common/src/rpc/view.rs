@@ -144,7 +144,7 @@ impl ViewInner {
                 match self.follow(addr, &candidates).await {
                     Ok(()) => pause = FIRST_PAUSE,
                     Err(status) => {
-                        tracing::debug!(%addr, %status, "a storage node does not tell the cluster's state");
+                        tracing::debug!(%addr, %status, "cannot get the cluster state from a storage node");
                         failed = Some(format!("{addr}: {}", told(&status)));
                     }
                 }
@@ -154,7 +154,8 @@ impl ViewInner {
                 tracing::warn!(
                     nodes = ?self.addresses,
                     last = failed,
-                    "no storage node tells the cluster's state: check the addresses, the cluster's secret and certificates"
+                    "cannot get the cluster state from any storage node: check the addresses, the cluster secret and \
+                     the certificates"
                 );
             }
             tokio::time::sleep(pause).await;
@@ -168,8 +169,8 @@ impl ViewInner {
         for addr in &self.addresses {
             match timeout(PATIENCE, self.credentials.resolve(addr)).await {
                 Ok(Ok(resolved)) => candidates.extend(resolved),
-                Ok(Err(error)) => tracing::debug!(%addr, %error, "the address of a storage node does not resolve"),
-                Err(_) => tracing::debug!(%addr, "the address of a storage node takes long to resolve"),
+                Ok(Err(error)) => tracing::debug!(%addr, %error, "cannot resolve the address of a storage node"),
+                Err(_) => tracing::debug!(%addr, "timed out resolving the address of a storage node"),
             }
         }
         candidates.extend(self.members());
@@ -188,7 +189,7 @@ impl ViewInner {
         let node = self.connect(addr)?;
         let mut frames = timeout(PATIENCE, node.watch(self.version()))
             .await
-            .map_err(|_| Status::deadline_exceeded("no answer"))??;
+            .map_err(|_| Status::deadline_exceeded("no response"))??;
         let mut told = false;
         let mut heard = Instant::now();
         let mut look_around = tokio::time::interval_at(Instant::now() + LOOK_AROUND, LOOK_AROUND);
@@ -280,7 +281,10 @@ impl ViewInner {
     /// Takes a state if it is newer; whether it was. A state of another cluster is refused.
     fn adopt(&self, state: ClusterState) -> Result<bool, Status> {
         if !self.credentials.bind(state.cluster) {
-            tracing::warn!(cluster = %state.cluster, "refused the state of another cluster: one of the given addresses leads there");
+            tracing::warn!(
+                cluster = %state.cluster,
+                "rejected the state of another cluster: one of the configured addresses points to that cluster"
+            );
             return Err(Status::failed_precondition("another cluster"));
         }
         let state = Arc::new(state);

@@ -61,7 +61,7 @@ pub fn frames(write: ReplicaWrite, hint: Option<(NodeId, u64)>) -> Result<Vec<Wr
 }
 
 fn too_large() -> WriteError {
-    WriteError::Invalid(format!("a write of more than {MAX_WRITE} bytes"))
+    WriteError::Invalid(format!("the write is larger than {MAX_WRITE} bytes"))
 }
 
 /// A write on its way in.
@@ -82,7 +82,7 @@ impl Assembly {
     /// # Errors
     /// [`WriteError::Invalid`] where it has no head, or the write is too large.
     pub fn begin(frame: WriteFrame) -> Result<Self, WriteError> {
-        let head = frame.head.ok_or_else(|| invalid("the first frame has no head"))?;
+        let head = frame.head.ok_or_else(|| invalid("the first frame has no header"))?;
         if head.payload_length as usize > MAX_WRITE {
             return Err(too_large());
         }
@@ -100,7 +100,7 @@ impl Assembly {
     /// [`WriteError::Invalid`] where the payload becomes longer than its head says.
     pub fn add(&mut self, frame: &WriteFrame) -> Result<(), WriteError> {
         if frame.head.is_some() {
-            return Err(invalid("a second head"));
+            return Err(invalid("duplicate header"));
         }
         if let Payload::One(first) = &self.payload {
             self.payload = Payload::Many(BytesMut::from(&**first));
@@ -127,7 +127,7 @@ impl Assembly {
             Payload::Many(payload) => payload.freeze(),
         };
         if payload.len() != head.payload_length as usize {
-            return Err(invalid("its payload is cut off"));
+            return Err(invalid("the payload is truncated"));
         }
         let parts = head.parts.iter().map(part).collect::<Result<_, _>>()?;
         let write = ReplicaWrite {
@@ -151,19 +151,19 @@ impl Assembly {
     fn check(&self) -> Result<(), WriteError> {
         match self.length() <= self.head.payload_length as usize {
             true => Ok(()),
-            false => Err(invalid("its payload is longer than its head says")),
+            false => Err(invalid("the payload is longer than its header declares")),
         }
     }
 }
 
 fn part(part: &proto::RequestPart) -> Result<RequestPart, WriteError> {
     Ok(RequestPart {
-        id: RequestId(id_of(&part.id).ok_or_else(|| invalid("a request id has 16 bytes"))?),
-        slots: slots_of(&part.slots).ok_or_else(|| invalid("no set of slots"))?,
+        id: RequestId(id_of(&part.id).ok_or_else(|| invalid("a request id must have 16 bytes"))?),
+        slots: slots_of(&part.slots).ok_or_else(|| invalid("invalid slot set"))?,
         bytes: part.bytes,
     })
 }
 
 fn invalid(what: &str) -> WriteError {
-    WriteError::Invalid(format!("a write between nodes: {what}"))
+    WriteError::Invalid(format!("invalid write between nodes: {what}"))
 }

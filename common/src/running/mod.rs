@@ -61,11 +61,11 @@ impl Queries {
     pub fn new() -> Arc<Self> {
         describe_histogram!(
             "vt_query_wait_seconds",
-            "how long queries waited, by what for: a place among those that run, a thread, memory, or their client"
+            "time that queries spent waiting, by resource: a concurrency slot, a thread, memory, or the client"
         );
         describe_histogram!(
             "vt_query_cpu_seconds",
-            "CPU time that queries took on the threads that they share"
+            "CPU time used by queries on the shared query threads"
         );
         Arc::default()
     }
@@ -103,7 +103,7 @@ impl Queries {
     pub fn end(&self, id: u64) -> bool {
         let query = self.0.lock().by_id.get(&id).cloned();
         if let Some(query) = &query {
-            tracing::info!(id, query = query.shown_text(), "a query is ended by an operator");
+            tracing::info!(id, query = query.shown_text(), "query cancelled by an admin request");
             query.context.cancel();
         }
         query.is_some()

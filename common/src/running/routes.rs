@@ -46,14 +46,18 @@ async fn end(State(queries): State<Arc<Queries>>, trail: Trail, body: String) ->
     let id = match serde_json::from_str::<Wanted>(&body) {
         Ok(wanted) => wanted.id,
         Err(error) => {
-            let message = format!("expected the query's id, as {{\"id\": 7}}: {error}\n");
+            let message = format!("expected the query id, as in {{\"id\": 7}}: {error}\n");
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
     };
     trail.detail("query", id);
     match queries.end(id) {
         true => Json(Ended { ended: id }).into_response(),
-        false => (StatusCode::NOT_FOUND, format!("no query {id} is at work here\n")).into_response(),
+        false => (
+            StatusCode::NOT_FOUND,
+            format!("query {id} is not running on this node\n"),
+        )
+            .into_response(),
     }
 }
 

@@ -140,7 +140,7 @@ impl WorkPool {
         let (sender, outcome) = oneshot::channel();
         // Whoever waited may have gone.
         self.run(tenant, query, move || drop(sender.send(work())));
-        let broken = |_| QueryError::Storage("the work on a query broke off".to_owned());
+        let broken = |_| QueryError::Storage("query execution ended unexpectedly".to_owned());
         outcome.await.map_err(broken)
     }
 
@@ -192,7 +192,7 @@ impl PoolInner {
                         self.changed.notify_one();
                     } else if let Err(error) = self.add_thread(state) {
                         // One of those that are there takes the job later.
-                        tracing::warn!(%error, "cannot start another thread for queries");
+                        tracing::warn!(%error, "cannot start another query thread");
                     }
                 }
             }

@@ -21,10 +21,10 @@ const OF_LOUD: &str = "openraft=ERROR,openraft::replication=OFF,openraft::core::
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Logging")]
 pub struct LoggerConfig {
-    /// Format of log lines, which go to the standard error
+    /// Format of log lines, which are written to standard error
     #[arg(long = "loggerFormat", value_enum, default_value = "default", value_name = "FORMAT")]
     pub logger_format: LogFormat,
-    /// Lowest level to log: ERROR, WARN, INFO, DEBUG, TRACE or OFF. Modules can have levels of their own, as in
+    /// Minimum log level: ERROR, WARN, INFO, DEBUG, TRACE or OFF. Levels can be set per module, as in
     /// INFO,vtstorage=DEBUG
     #[arg(long = "loggerLevel", default_value = "INFO", value_name = "LEVEL")]
     pub logger_level: LogFilter,
@@ -33,9 +33,9 @@ pub struct LoggerConfig {
 /// The form of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
-    /// Text for people; coloured on a terminal.
+    /// Human-readable text; coloured on a terminal.
     Default,
-    /// One JSON object per line, the event's fields at its top.
+    /// One JSON object per line, with the event's fields at the top level.
     Json,
 }
 

@@ -100,7 +100,7 @@ impl Metrics {
         // Writing to a String cannot fail.
         let _ = write!(
             text,
-            "# HELP vt_app_version The program and its version; always 1\n\
+            "# HELP vt_app_version Component name and version; always 1\n\
              # TYPE vt_app_version gauge\nvt_app_version{{app=\"{}\",version=\"{}\"}} 1\n\
              # HELP process_start_time_seconds When the process started, in seconds since 1970\n\
              # TYPE process_start_time_seconds gauge\nprocess_start_time_seconds {started:.3}\n\

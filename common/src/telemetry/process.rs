@@ -54,19 +54,11 @@ impl ProcessSnapshot {
             .zip(self.cpu_system_seconds)
             .map(|(user, system)| user + system);
         for (name, help, seconds) in [
-            (
-                "process_cpu_seconds_total",
-                "CPU time taken, by the program and by the kernel for it",
-                cpu,
-            ),
-            (
-                "process_cpu_seconds_user_total",
-                "CPU time taken by the program itself",
-                self.cpu_user_seconds,
-            ),
+            ("process_cpu_seconds_total", "Total user and system CPU time", cpu),
+            ("process_cpu_seconds_user_total", "User CPU time", self.cpu_user_seconds),
             (
                 "process_cpu_seconds_system_total",
-                "CPU time taken by the kernel for the program",
+                "System CPU time",
                 self.cpu_system_seconds,
             ),
         ] {
@@ -75,36 +67,32 @@ impl ProcessSnapshot {
         }
         for (about, value) in [
             (
-                ("process_resident_memory_bytes", "gauge", "Memory in use"),
+                ("process_resident_memory_bytes", "gauge", "Resident memory size"),
                 self.resident_bytes,
             ),
             (
                 (
                     "process_resident_memory_peak_bytes",
                     "gauge",
-                    "The most memory that was in use since the start",
+                    "Peak resident memory size since the process started",
                 ),
                 self.resident_peak_bytes,
             ),
             (
-                (
-                    "process_virtual_memory_bytes",
-                    "gauge",
-                    "Address space taken, whether it is in use or not",
-                ),
+                ("process_virtual_memory_bytes", "gauge", "Virtual memory size"),
                 self.virtual_bytes,
             ),
             (("process_num_threads", "gauge", "Threads"), self.threads),
             (
-                ("process_open_fds", "gauge", "Open files and connections"),
+                (
+                    "process_open_fds",
+                    "gauge",
+                    "Open file descriptors, including connections",
+                ),
                 self.open_files,
             ),
             (
-                (
-                    "process_max_fds",
-                    "gauge",
-                    "How many files and connections may be open at a time",
-                ),
+                ("process_max_fds", "gauge", "Maximum number of open file descriptors"),
                 self.max_files,
             ),
             (

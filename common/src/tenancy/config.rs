@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Names and limits of tenants.
 #[derive(Args, Clone, Debug, Default)]
 pub struct TenantConfig {
-    /// TOML file with names and limits of tenants. Clients can then name a tenant in the header X-Scope-OrgID or
-    /// x-tenant. Without the file, tenants have numbers only, in the headers AccountID and ProjectID. The file is read
-    /// again when it changes
+    /// TOML file with tenant names and limits. Clients can then select a tenant by name in the header X-Scope-OrgID or
+    /// x-tenant. Without the file, tenants have only numeric ids, sent in the headers AccountID and ProjectID. The file
+    /// is reloaded when it changes
     #[arg(long = "tenant.config", value_name = "FILE")]
     pub tenant_config: Option<PathBuf>,
 }
@@ -20,9 +20,9 @@ pub struct TenantConfig {
 /// Why the tenants are not known.
 #[derive(Debug, thiserror::Error)]
 pub enum TenancyError {
-    #[error("cannot read the tenants in {path:?}: {error}")]
+    #[error("cannot read the tenants file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("bad file of tenants {path:?}: {reason}")]
+    #[error("invalid tenants file {path:?}: {reason}")]
     Bad { path: PathBuf, reason: String },
 }
 
@@ -48,7 +48,7 @@ fn read_again(path: &Path, has_had_some: &AtomicBool) -> Result<Tenants, Tenancy
     if !has_some && has_had_some.load(Ordering::Relaxed) {
         return Err(TenancyError::Bad {
             path: path.to_owned(),
-            reason: "no tenant is in it any more".to_owned(),
+            reason: "the file no longer defines any tenant".to_owned(),
         });
     }
     has_had_some.store(has_some, Ordering::Relaxed);
@@ -82,6 +82,6 @@ mod tests {
         assert!(read_again(&path, &had).is_ok());
         fs::write(&path, "").unwrap();
         let error = read_again(&path, &had).unwrap_err().to_string();
-        assert!(error.contains("no tenant is in it any more"), "{error}");
+        assert!(error.contains("the file no longer defines any tenant"), "{error}");
     }
 }

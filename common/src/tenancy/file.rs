@@ -60,7 +60,7 @@ struct TenantForm {
 #[derive(Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected a whole number of bytes, or a size such as \"50MiB\""
+    expecting = "expected an integer number of bytes, or a size such as \"50MiB\""
 )]
 enum SizeForm {
     Bytes(u64),
@@ -70,7 +70,7 @@ enum SizeForm {
 /// A whole number, which may stand in quotes, as those of flags may.
 fn number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer: D) -> Result<Option<T>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "expected a whole number")]
+    #[serde(untagged, expecting = "expected a non-negative integer")]
     enum Form {
         Number(u64),
         Text(String),
@@ -82,7 +82,7 @@ fn number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer: D) -> Result
     let number = number.and_then(|number| T::try_from(number).ok());
     number
         .map(Some)
-        .ok_or_else(|| D::Error::custom("expected a whole number"))
+        .ok_or_else(|| D::Error::custom("expected a non-negative integer"))
 }
 
 impl FromStr for Tenants {
@@ -98,7 +98,7 @@ impl FromStr for Tenants {
         for tenant in form.tenants {
             let id: TenantId = tenant.id.parse().map_err(|error| format!("id: {error}"))?;
             if !ids.insert(id) {
-                return Err(format!("tenant {:?} stands there twice", tenant.id));
+                return Err(format!("tenant {:?} is defined twice", tenant.id));
             }
             for name in tenant.names {
                 let name = name.trim().to_owned();
@@ -106,7 +106,7 @@ impl FromStr for Tenants {
                     return Err(format!("tenant {:?} has an empty name", tenant.id));
                 }
                 if tenants.names.insert(name.clone(), id).is_some() {
-                    return Err(format!("the name {name:?} stands for two tenants"));
+                    return Err(format!("the name {name:?} is used by two tenants"));
                 }
             }
             let own = LimitsForm {
@@ -191,9 +191,15 @@ mod tests {
             ("[[tenant]]\nid = \"1\"\nnames = [\" \"]", "empty name"),
             ("[limits]\nspans = 1", "unknown field"),
             ("[limits]\nbytes_per_second = \"fast\"", "bytes_per_second"),
-            ("[limits]\nbytes_per_second = 5e7", "whole number of bytes"),
-            ("[limits]\nspans_per_second = \"many\"", "expected a whole number"),
-            ("[limits]\nconcurrent_queries = 5000000000", "expected a whole number"),
+            ("[limits]\nbytes_per_second = 5e7", "integer number of bytes"),
+            (
+                "[limits]\nspans_per_second = \"many\"",
+                "expected a non-negative integer",
+            ),
+            (
+                "[limits]\nconcurrent_queries = 5000000000",
+                "expected a non-negative integer",
+            ),
         ] {
             let error = text.parse::<Tenants>().unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

@@ -19,7 +19,7 @@ pub const HEADERS: [&str; 4] = [ACCOUNT, PROJECT, NAMES[0], NAMES[1]];
 pub enum TenantError {
     #[error("header {0} must be an unsigned 32-bit number")]
     NoNumber(&'static str),
-    #[error("header {0} names no tenant that is known")]
+    #[error("header {0} names an unknown tenant")]
     UnknownName(&'static str),
     #[error("the headers name different tenants")]
     Different,

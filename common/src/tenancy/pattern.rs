@@ -16,7 +16,7 @@ pub enum TenantPattern {
 
 /// A text that is no pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("bad tenant {0:?}: expected AccountID:ProjectID, AccountID:* or *")]
+#[error("invalid tenant {0:?}: expected AccountID:ProjectID, AccountID:* or *")]
 pub struct PatternError(String);
 
 impl FromStr for TenantPattern {

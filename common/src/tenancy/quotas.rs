@@ -74,7 +74,7 @@ impl Quotas {
     pub fn new(tenants: Reloaded<Tenants>) -> Arc<Self> {
         metrics::describe_counter!(
             "vt_tenant_limit_reached_total",
-            "requests refused because a tenant has used up a limit of its own"
+            "requests rejected because a tenant reached one of its limits"
         );
         Arc::new(Self {
             tenants,

@@ -58,7 +58,11 @@ impl ClientTls {
         let server_name = match server_name.map(|name| ServerName::try_from(name.to_owned())) {
             None => None,
             Some(Ok(name)) => Some(name),
-            Some(Err(_)) => return Err(TlsError::Flags("the server's name for TLS is no host name".to_owned())),
+            Some(Err(_)) => {
+                return Err(TlsError::Flags(
+                    "the TLS server name is not a valid host name".to_owned(),
+                ));
+            }
         };
         let pair = files
             .pair
@@ -127,9 +131,7 @@ impl ClientTls {
 fn explained(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     match cause {
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            "the other side does not speak TLS".to_owned()
-        }
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "the peer does not use TLS".to_owned(),
         _ => error.to_string(),
     }
 }

@@ -12,20 +12,21 @@ use std::path::{Path, PathBuf};
 /// TLS of a program's first listener.
 #[derive(Args, Clone, Debug, Default)]
 pub struct TlsConfig {
-    /// Serve --httpListenAddr over TLS only. Needs --tlsCertFile and --tlsKeyFile
+    /// Serve --httpListenAddr over TLS only. Requires --tlsCertFile and --tlsKeyFile
     #[arg(long = "tls")]
     pub tls: bool,
-    /// PEM file with the server's certificate, followed by its intermediate certificates. The file is read again when
-    /// it changes
+    /// PEM file with the server's certificate, followed by its intermediate certificates. The file is reloaded when it
+    /// changes
     #[arg(long = "tlsCertFile", value_name = "FILE")]
     pub tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of --tlsCertFile
     #[arg(long = "tlsKeyFile", value_name = "FILE")]
     pub tls_key_file: Option<PathBuf>,
-    /// Lowest version of TLS that clients may use: TLS12 or TLS13
+    /// Minimum TLS version that clients may use: TLS12 or TLS13
     #[arg(long = "tlsMinVersion", default_value = "TLS12", value_name = "VERSION")]
     pub tls_min_version: MinVersion,
-    /// Cipher suites for TLS 1.2, by their IANA names. Default: all secure ones. Those of TLS 1.3 are always allowed
+    /// Cipher suites for TLS 1.2, by their IANA names. Default: all secure ones. TLS 1.3 cipher suites are always
+    /// allowed
     #[arg(long = "tlsCipherSuites", value_name = "SUITE")]
     pub tls_cipher_suites: Vec<CipherSuite>,
 }
@@ -48,7 +49,7 @@ pub struct OtlpGrpcTlsConfig {
     /// PEM file with the private key of --otlpGRPC.tlsCertFile
     #[arg(long = "otlpGRPC.tlsKeyFile", value_name = "FILE")]
     pub otlp_grpc_tls_key_file: Option<PathBuf>,
-    /// Lowest version of TLS that clients may use at --otlpGRPCListenAddr. Default: --tlsMinVersion
+    /// Minimum TLS version that clients may use at --otlpGRPCListenAddr. Default: --tlsMinVersion
     #[arg(long = "otlpGRPC.tlsMinVersion", value_name = "VERSION")]
     pub otlp_grpc_tls_min_version: Option<MinVersion>,
     /// Cipher suites for TLS 1.2 at --otlpGRPCListenAddr. Default: --tlsCipherSuites
@@ -59,23 +60,22 @@ pub struct OtlpGrpcTlsConfig {
 /// TLS towards storage nodes, for insert and select nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct StorageNodeTlsConfig {
-    /// Call storage nodes over TLS. They must run with --tls
+    /// Connect to storage nodes over TLS. They must run with --tls
     #[arg(long = "storageNode.tls")]
     pub storage_node_tls: bool,
-    /// PEM file with the authorities that must have issued the certificates of storage nodes. Default: the authorities
-    /// that the system trusts
+    /// PEM file with the CA certificates for verifying storage nodes. Default: the system's trusted CAs
     #[arg(long = "storageNode.tlsCAFile", value_name = "FILE")]
     pub storage_node_tls_ca_file: Option<PathBuf>,
-    /// PEM file with the certificate to show to storage nodes that ask for one (--internal.tlsCAFile)
+    /// PEM file with the client certificate for storage nodes that require one (--internal.tlsCAFile)
     #[arg(long = "storageNode.tlsCertFile", value_name = "FILE")]
     pub storage_node_tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of --storageNode.tlsCertFile
     #[arg(long = "storageNode.tlsKeyFile", value_name = "FILE")]
     pub storage_node_tls_key_file: Option<PathBuf>,
-    /// Name that the certificates of storage nodes must have. Default: the host name in a node's address
+    /// Server name expected in the certificates of storage nodes. Default: the host name in a node's address
     #[arg(long = "storageNode.tlsServerName", value_name = "NAME")]
     pub storage_node_tls_server_name: Option<String>,
-    /// Do not verify the certificates of storage nodes. Somebody could then pose as one of them
+    /// Do not verify the certificates of storage nodes. An attacker could then impersonate a storage node
     #[arg(long = "storageNode.tlsInsecureSkipVerify")]
     pub storage_node_tls_insecure_skip_verify: bool,
 }
@@ -83,23 +83,22 @@ pub struct StorageNodeTlsConfig {
 /// TLS of a program that only calls nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct CallerTlsConfig {
-    /// Call nodes over TLS, as with addresses that begin with https://. Each of the other TLS flags does so, too
+    /// Connect to nodes over TLS. Implied by an https:// address and by any other TLS flag
     #[arg(long = "tls")]
     pub tls: bool,
-    /// PEM file with the authorities that must have issued the nodes' certificates. Default: the authorities that the
-    /// system trusts
+    /// PEM file with the CA certificates for verifying nodes. Default: the system's trusted CAs
     #[arg(long = "tlsCAFile", value_name = "FILE")]
     pub tls_ca_file: Option<PathBuf>,
-    /// PEM file with the certificate to show to nodes
+    /// PEM file with the client certificate to present to nodes
     #[arg(long = "tlsCertFile", value_name = "FILE")]
     pub tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of --tlsCertFile
     #[arg(long = "tlsKeyFile", value_name = "FILE")]
     pub tls_key_file: Option<PathBuf>,
-    /// Name that the nodes' certificates must have. Default: the host name in a node's address
+    /// Server name expected in the nodes' certificates. Default: the host name in a node's address
     #[arg(long = "tlsServerName", value_name = "NAME")]
     pub tls_server_name: Option<String>,
-    /// Do not verify the nodes' certificates. Somebody could then pose as one of them
+    /// Do not verify the nodes' certificates. An attacker could then impersonate a node
     #[arg(long = "tlsInsecureSkipVerify")]
     pub tls_insecure_skip_verify: bool,
 }
@@ -107,24 +106,24 @@ pub struct CallerTlsConfig {
 /// TLS between storage nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct InternalTlsConfig {
-    /// Call other storage nodes over TLS. They must run with --tls
+    /// Connect to other storage nodes over TLS. They must run with --tls
     #[arg(long = "internal.tls")]
     pub internal_tls: bool,
-    /// PEM file with the certificate authorities of the cluster's nodes. Other storage nodes must then have a
-    /// certificate from these authorities, and so must everyone who calls this node's internal services (insert and
-    /// select nodes: --storageNode.tlsCertFile)
+    /// PEM file with the cluster's CA certificates, for mutual TLS. Other storage nodes must then present a certificate
+    /// issued by these CAs, and so must every client of this node's internal services (insert and select nodes:
+    /// --storageNode.tlsCertFile)
     #[arg(long = "internal.tlsCAFile", value_name = "FILE")]
     pub internal_tls_ca_file: Option<PathBuf>,
-    /// PEM file with the certificate that this node shows to other storage nodes. Default: --tlsCertFile
+    /// PEM file with the client certificate that this node presents to other storage nodes. Default: --tlsCertFile
     #[arg(long = "internal.tlsCertFile", value_name = "FILE")]
     pub internal_tls_cert_file: Option<PathBuf>,
     /// PEM file with the private key of --internal.tlsCertFile
     #[arg(long = "internal.tlsKeyFile", value_name = "FILE")]
     pub internal_tls_key_file: Option<PathBuf>,
-    /// Name that the certificates of other storage nodes must have. Default: the host name in a node's address
+    /// Server name expected in the certificates of other storage nodes. Default: the host name in a node's address
     #[arg(long = "internal.tlsServerName", value_name = "NAME")]
     pub internal_tls_server_name: Option<String>,
-    /// Do not verify the certificates of other storage nodes. Somebody could then pose as one of them
+    /// Do not verify the certificates of other storage nodes. An attacker could then impersonate a storage node
     #[arg(long = "internal.tlsInsecureSkipVerify")]
     pub internal_tls_insecure_skip_verify: bool,
 }
@@ -141,7 +140,7 @@ impl TlsConfig {
         }
         let pair = pair(&self.tls_cert_file, &self.tls_key_file, "--tls")?;
         ServerTls::load(ServerFiles {
-            pair: pair.ok_or_else(|| TlsError::Flags("--tls needs --tlsCertFile and --tlsKeyFile".to_owned()))?,
+            pair: pair.ok_or_else(|| TlsError::Flags("--tls requires --tlsCertFile and --tlsKeyFile".to_owned()))?,
             min_version: self.tls_min_version,
             suites: self.tls_cipher_suites.clone(),
             client_authorities: client_authorities.map(Path::to_owned),
@@ -177,7 +176,7 @@ impl OtlpGrpcTlsConfig {
             },
         };
         if config.tls && config.tls_cert_file.is_none() {
-            let missing = "--otlpGRPC.tls needs --otlpGRPC.tlsCertFile and --otlpGRPC.tlsKeyFile, or those of --tls";
+            let missing = "--otlpGRPC.tls requires --otlpGRPC.tlsCertFile and --otlpGRPC.tlsKeyFile, or --tlsCertFile and --tlsKeyFile";
             return Err(TlsError::Flags(missing.to_owned()));
         }
         config.server(None)
@@ -212,7 +211,7 @@ impl InternalTlsConfig {
     pub fn client_authorities(&self, listener: &TlsConfig) -> Result<Option<&Path>, TlsError> {
         match &self.internal_tls_ca_file {
             Some(_) if !listener.tls => Err(TlsError::Flags(
-                "--internal.tlsCAFile demands certificates of callers, which needs --tls".to_owned(),
+                "--internal.tlsCAFile enables client certificate verification, which requires --tls".to_owned(),
             )),
             path => Ok(path.as_deref()),
         }
@@ -273,7 +272,7 @@ fn pair(certificate: &Option<PathBuf>, key: &Option<PathBuf>, switch: &str) -> R
         })),
         (None, None) => Ok(None),
         _ => Err(TlsError::Flags(format!(
-            "{switch}CertFile and {switch}KeyFile must be given both"
+            "{switch}CertFile and {switch}KeyFile must be set together"
         ))),
     }
 }

@@ -9,11 +9,11 @@ use tokio_rustls::rustls;
 pub enum TlsError {
     #[error("cannot read {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("{path:?} is not in PEM: {reason}")]
+    #[error("{path:?} is not a valid PEM file: {reason}")]
     NotPem { path: PathBuf, reason: String },
-    #[error("no certificate is in {path:?}{hint}")]
+    #[error("no certificate found in {path:?}{hint}")]
     NoCertificate { path: PathBuf, hint: &'static str },
-    #[error("no private key is in {path:?}{hint}")]
+    #[error("no private key found in {path:?}{hint}")]
     NoKey { path: PathBuf, hint: &'static str },
     #[error("a certificate in {path:?} cannot be used: {reason}")]
     BadCertificate { path: PathBuf, reason: String },
@@ -23,7 +23,7 @@ pub enum TlsError {
         key: PathBuf,
         error: rustls::Error,
     },
-    #[error("the system has no certificates of authorities that could be read: give a file with them by {0}")]
+    #[error("the system has no readable CA certificates: provide a CA file with {0}")]
     NoAuthorities(&'static str),
     /// Flags that do not fit
     #[error("{0}")]

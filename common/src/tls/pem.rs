@@ -104,15 +104,16 @@ fn has_passphrase(bytes: &[u8]) -> bool {
 fn hint(bytes: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(bytes);
     if has_passphrase(bytes) {
-        ": the key has a passphrase, which nobody could type at the start; `openssl pkey -in FILE -out plain.key` takes it off"
+        ": keys with a passphrase are not supported; remove the passphrase with `openssl pkey -in FILE -out plain.key`"
     } else if matches!(bytes, [0x30, 0x82, _, _, 0x02, 0x01, 0x03, ..]) {
-        ": it is in PKCS #12 (.pfx, .p12); `openssl pkcs12 -in FILE -nodes -out both.pem` makes a file for both flags of it"
+        ": the file is in PKCS #12 format (.pfx, .p12); convert it with `openssl pkcs12 -in FILE -nodes -out \
+         both.pem` and use the result for both flags"
     } else if text.contains("BEGIN PKCS7") {
-        ": it is in PKCS #7 (.p7b); `openssl pkcs7 -print_certs -in FILE -out certificate.pem` makes a certificate of it"
+        ": the file is in PKCS #7 format (.p7b); convert it with `openssl pkcs7 -print_certs -in FILE -out certificate.pem`"
     } else if text.contains("PRIVATE KEY") {
-        ": it has a private key"
+        ": the file contains a private key"
     } else if text.contains("BEGIN CERTIFICATE") {
-        ": it has a certificate"
+        ": the file contains a certificate"
     } else {
         ""
     }

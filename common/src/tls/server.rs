@@ -60,12 +60,7 @@ impl ServerTls {
         let config = Arc::clone(&self.0.load());
         tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(config, stream))
             .await
-            .unwrap_or_else(|_| {
-                Err(io::Error::new(
-                    io::ErrorKind::TimedOut,
-                    "the TLS handshake takes too long",
-                ))
-            })
+            .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out")))
     }
 }
 
@@ -82,7 +77,7 @@ async fn handshake(config: Arc<ServerConfig>, mut stream: TcpStream) -> io::Resu
             }
             Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "the client does not speak TLS",
+                "the client does not use TLS",
             ))
         }
         None => Err(io::ErrorKind::InvalidData.into()),

@@ -23,7 +23,7 @@ impl FromStr for MinVersion {
         match text.to_ascii_uppercase().as_str() {
             "TLS12" => Ok(Self::Tls12),
             "TLS13" => Ok(Self::Tls13),
-            "TLS10" | "TLS11" => Err("TLS 1.0 and 1.1 are not safe and not supported: TLS12 or TLS13".to_owned()),
+            "TLS10" | "TLS11" => Err("TLS 1.0 and 1.1 are insecure and not supported: use TLS12 or TLS13".to_owned()),
             _ => Err("expected TLS12 or TLS13".to_owned()),
         }
     }
@@ -63,7 +63,7 @@ impl FromStr for CipherSuite {
         let found = known().find(|suite| name(suite).eq_ignore_ascii_case(text.trim()));
         found.map(|suite| Self(*suite)).ok_or_else(|| {
             let names: Vec<String> = known().map(name).collect();
-            format!("expected some of {}", names.join(", "))
+            format!("expected one or more of {}", names.join(", "))
         })
     }
 }
@@ -91,7 +91,7 @@ mod tests {
     fn versions_have_the_names_of_victoriametrics() {
         assert_eq!("tls13".parse(), Ok(MinVersion::Tls13));
         assert_eq!("TLS12".parse(), Ok(MinVersion::Tls12));
-        assert!("TLS10".parse::<MinVersion>().unwrap_err().contains("not safe"));
+        assert!("TLS10".parse::<MinVersion>().unwrap_err().contains("insecure"));
         assert!("1.3".parse::<MinVersion>().is_err());
     }
 

@@ -3,19 +3,19 @@
 /// Why bytes are no spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum SpanError {
-    #[error("a span refers to what is not there")]
+    #[error("a span refers to a missing table entry")]
     Dangling,
-    #[error("spans are cut off")]
+    #[error("the span data is truncated")]
     CutOff,
-    #[error("a value of no type")]
+    #[error("unknown value type")]
     NoType,
-    #[error("what is no OTLP")]
+    #[error("invalid OTLP data")]
     NotOtlp,
-    #[error("nested too deep")]
+    #[error("nested too deeply")]
     TooDeep,
-    #[error("bytes of no span")]
+    #[error("unexpected bytes after the spans")]
     TooLong,
-    #[error("traces have more or fewer spans than there are")]
+    #[error("the span counts of the traces do not match the number of spans")]
     OtherCount,
 }
 

@@ -32,6 +32,6 @@ impl Drop for Level {
 
 /// Decodes what lies one level deeper: for `deserialize_with` on the recursive fields of a type.
 pub(crate) fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
-    let _level = Level::enter().ok_or_else(|| D::Error::custom("nested too deep"))?;
+    let _level = Level::enter().ok_or_else(|| D::Error::custom("nested too deeply"))?;
     T::deserialize(deserializer)
 }

@@ -8,6 +8,6 @@ pub enum WireError {
     #[error("decoding: {0}")]
     Decode(String),
     /// Bytes are left over.
-    #[error("decoding: {0} bytes too many")]
+    #[error("decoding: {0} trailing bytes")]
     TooLong(usize),
 }

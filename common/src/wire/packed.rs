@@ -32,7 +32,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     let (least, width, len, Raw(bytes)) = <(i64, u8, usize, Raw<'_>)>::deserialize(deserializer)?;
     // With a width of 0, a few bytes could claim any number of integers.
     if !(1..=8).contains(&width) || usize::from(width).checked_mul(len) != Some(bytes.len()) {
-        return Err(de::Error::custom("a list of integers of another length"));
+        return Err(de::Error::custom("an integer list has the wrong length"));
     }
     let mut ints = Vec::with_capacity(len);
     macro_rules! take {

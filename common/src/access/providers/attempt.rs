@@ -32,14 +32,14 @@ impl Attempt {
         let is_path = target.starts_with('/') && !target.starts_with("//") && !target.starts_with("/\\");
         if !is_plain || !is_path || target.len() > LONGEST_TARGET {
             return Err(ProviderError::refused(
-                "the address to return to is no path of this server",
+                "the return address is not a path on this server",
             ));
         }
         let mut random = [0; 32];
         let filled = SystemRandom::new().fill(&mut random).ok();
         let key = filled.and_then(|()| sessions.keys().into_iter().next());
         Ok(Self {
-            key: key.ok_or(ProviderError::refused("the system gives no random numbers"))?,
+            key: key.ok_or(ProviderError::refused("the system's random number generator failed"))?,
             provider: provider.to_owned(),
             value: format!("{}.{}.{}", BASE64.encode(random), now() + LIFE, BASE64.encode(target)),
             tls,
@@ -55,7 +55,7 @@ impl Attempt {
         tls: bool,
     ) -> Result<Self, ProviderError> {
         let value = cookie_named(headers, &cookie_name(state, tls)).ok_or(ProviderError::refused(
-            "this browser began no sign-in with this state in the last ten minutes",
+            "this browser did not start a sign-in with this state parameter in the last ten minutes",
         ))?;
         let mut attempts = sessions.keys().into_iter().map(|key| Self {
             key,
@@ -65,7 +65,7 @@ impl Attempt {
         });
         let own = attempts.find(|attempt| attempt.state().as_bytes().ct_eq(state.as_bytes()).into());
         let own = own.ok_or(ProviderError::refused(
-            "the state is wrong, or is of a node with another key for sessions",
+            "the state parameter is invalid, or was issued by a node with a different session key",
         ))?;
         let end = own.part(1).parse::<u64>().unwrap_or_default();
         if end < now() {

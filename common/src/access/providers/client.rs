@@ -39,7 +39,7 @@ impl Trust {
     /// Reads an address of the provider. Without TLS, anybody on the way could put in keys of his own.
     pub(super) fn url(&self, text: &str) -> Result<Url, String> {
         let shown = without_secrets(text);
-        let url = Url::parse(text).map_err(|error| format!("{shown:?} is no URL: {error}"))?;
+        let url = Url::parse(text).map_err(|error| format!("{shown:?} is not a valid URL: {error}"))?;
         match url.scheme() {
             "https" => Ok(url),
             "http" if self.allow_http || is_loopback(&url) => Ok(url),
@@ -97,7 +97,7 @@ impl Client {
         metrics::counter!("vt_provider_errors_total").increment(1);
         let error = without_secrets(&error.to_string());
         if self.told.is_due(&error) {
-            tracing::warn!(url = without_secrets(url.as_str()), %error, "a request to a provider of sign-ins failed");
+            tracing::warn!(url = without_secrets(url.as_str()), %error, "request to an SSO provider failed");
         }
         ProviderError::Away
     }
@@ -148,7 +148,7 @@ pub(super) fn authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, S
     let text = read_file("ca_file", path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let found = found.ok().filter(|found| !found.is_empty());
-    found.ok_or_else(|| format!("ca_file {path:?} has no certificates in PEM"))
+    found.ok_or_else(|| format!("ca_file {path:?} contains no PEM certificates"))
 }
 
 /// The text of the file that the setting `name` names, without the line's end.

@@ -56,11 +56,11 @@ fn discover<T>(
     let url = client.trust.url(&url).map_err(|_| ProviderError::Away)?;
     client.document(&url, None, |json| {
         let document: Document =
-            serde_json::from_str(json).map_err(|error| format!("no document of discovery: {error}"))?;
+            serde_json::from_str(json).map_err(|error| format!("invalid OIDC discovery document: {error}"))?;
         if document.issuer != issuer {
             let own = quoted(&document.issuer);
             return Err(format!(
-                "the provider calls itself {own}, but issuer is {issuer:?}: they must be the same"
+                "the provider reports its issuer as {own}, but issuer is set to {issuer:?}: they must be the same"
             ));
         }
         take(document)
@@ -68,6 +68,6 @@ fn discover<T>(
 }
 
 fn required(client: &Client, name: &str, url: Option<String>) -> Result<Url, String> {
-    let url = url.ok_or_else(|| format!("the provider names no {name}"))?;
+    let url = url.ok_or_else(|| format!("the provider's discovery document has no {name}"))?;
     client.trust.url(&url).map_err(|error| format!("{name} {error}"))
 }

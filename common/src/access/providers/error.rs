@@ -15,7 +15,7 @@ pub enum ProviderError {
     #[error("{reason}")]
     NoGrant { user: Arc<str>, reason: String },
     /// It may work later. What went wrong is in the log, as it names hosts that are no business of strangers
-    #[error("the provider cannot be asked now; the server's log says why")]
+    #[error("the SSO provider is unavailable; see the server log for the cause")]
     Away,
 }
 

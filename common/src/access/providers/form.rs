@@ -60,7 +60,7 @@ pub(in crate::access) struct GrantForm {
 }
 
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "value must be a text in quotes, or a list of such")]
+#[serde(untagged, expecting = "value must be a quoted string or a list of strings")]
 enum Values {
     One(String),
     Any(Vec<String>),
@@ -90,7 +90,7 @@ pub(in crate::access) fn read(
     }
     match providers.iter().find(|provider| provider.rules.is_empty()) {
         Some(idle) => Err(format!(
-            "provider {:?}: no [[grant]] names it, so that it lets nobody in",
+            "provider {:?}: no [[grant]] refers to it, so none of its users would have access",
             idle.name
         )),
         None => Ok(Providers::new(providers)),
@@ -112,13 +112,13 @@ fn public(text: &str) -> Result<String, String> {
 /// A token must be of one provider, or the grants of the other would never count.
 fn apart(one: &Provider, other: &Provider) -> Result<(), String> {
     if one.name == other.name {
-        return Err("it stands there twice".to_owned());
+        return Err("it is defined twice".to_owned());
     }
     let takes_any = one.audiences.is_empty() || other.audiences.is_empty();
     let share = takes_any || one.audiences.iter().any(|audience| other.audiences.contains(audience));
     if share && one.issuer() == other.issuer() && one.balancer == other.balancer {
         return Err(format!(
-            "it has the issuer and an audience of {:?}: make one provider of them",
+            "it has the same issuer as {:?} and shares an audience with it: merge them into one provider",
             other.name
         ));
     }
@@ -129,7 +129,10 @@ impl ProviderForm {
     fn provider(&self, public_url: Option<&str>, remotes: &Remotes) -> Result<Provider, String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if !(1..=40).contains(&self.name.len()) || !self.name.chars().all(is_plain) {
-            return Err("a name has up to 40 letters, digits, - and _; label is the text on the button".to_owned());
+            return Err(
+                "name must have 1 to 40 letters, digits, - and _; use label for the text on the sign-in button"
+                    .to_owned(),
+            );
         }
         let audiences = self
             .audiences
@@ -137,7 +140,7 @@ impl ProviderForm {
             .unwrap_or_else(|| self.client_id.iter().cloned().collect());
         if (audiences.is_empty() && self.alb_arn.is_none()) || audiences.iter().any(String::is_empty) {
             return Err(
-                "client_id or audiences must say whom tokens are for, or those of any application would count"
+                "client_id or audiences is required; otherwise tokens issued for any application would be accepted"
                     .to_owned(),
             );
         }
@@ -161,10 +164,10 @@ impl ProviderForm {
         };
         self.ca_file.as_deref().map(authorities).transpose()?;
         if self.jwks_token_file.is_some() && self.jwks_url.is_none() {
-            return Err("jwks_token_file needs jwks_url, the only address that the token is sent to".to_owned());
+            return Err("jwks_token_file requires jwks_url, the only address that the token is sent to".to_owned());
         }
         if self.alb_keys_url.is_some() != self.alb_arn.is_some() {
-            return Err("alb_keys_url and alb_arn go together".to_owned());
+            return Err("alb_keys_url and alb_arn must be set together".to_owned());
         }
         let keys = match (&self.jwks_url, &self.jwks_file, &self.alb_keys_url) {
             (None, None, None) => KeySource::Discovery,
@@ -172,12 +175,14 @@ impl ProviderForm {
             (None, Some(path), None) => KeySource::File(path.clone()),
             (None, None, Some(url)) if self.client_id.is_none() => KeySource::Balancer(trust.url(url)?),
             (None, None, Some(_)) => {
-                return Err("a load balancer signs people in by itself: leave client_id out".to_owned());
+                return Err("the load balancer handles sign-in itself: remove client_id".to_owned());
             }
-            _ => return Err("only one of jwks_url, jwks_file and alb_keys_url can be given".to_owned()),
+            _ => return Err("only one of jwks_url, jwks_file and alb_keys_url can be set".to_owned()),
         };
         if self.issuer.is_empty() || self.issuer.contains("/.well-known/") {
-            return Err("issuer is what tokens have in iss: not empty, and without /.well-known/…".to_owned());
+            return Err(
+                "issuer must equal the iss claim of the tokens: not empty, and without /.well-known/…".to_owned(),
+            );
         }
         // Otherwise it is only a name, such as Pomerium's.
         if keys == KeySource::Discovery || self.client_id.is_some() {
@@ -192,14 +197,14 @@ impl ProviderForm {
             return self.without_client().map(|()| None);
         };
         let public_url = public_url
-            .ok_or("client_id needs public_url at the top of the file: the provider leads people back there")?;
+            .ok_or("client_id requires public_url at the top of the file: the provider redirects users back to it")?;
         let session = self.session.map_or(SESSION, Period::as_duration);
         if session.as_secs() == 0 || session > LONGEST_SESSION {
             return Err("session must be between 1s and 31d".to_owned());
         }
         let secret = match (&self.client_secret, &self.client_secret_file) {
             (Some(_), Some(_)) => {
-                return Err("only one of client_secret and client_secret_file can be given".to_owned());
+                return Err("only one of client_secret and client_secret_file can be set".to_owned());
             }
             (Some(text), None) if text.is_empty() => return Err("client_secret is empty".to_owned()),
             (Some(text), None) => Some(Secret::Text(text.clone())),
@@ -235,9 +240,7 @@ impl ProviderForm {
             ("end_session", self.end_session.is_some()),
         ];
         match given.into_iter().find(|(_, is_given)| *is_given) {
-            Some((name, _)) => Err(format!(
-                "{name} is for signing in with a browser, which needs client_id"
-            )),
+            Some((name, _)) => Err(format!("{name} applies to browser sign-in, which requires client_id")),
             None => Ok(()),
         }
     }
@@ -245,9 +248,11 @@ impl ProviderForm {
 
 fn header(name: &str) -> Result<HeaderName, String> {
     match name.parse() {
-        Ok(name) if name == AUTHORIZATION => Err("authorization is always read: leave header out".to_owned()),
+        Ok(name) if name == AUTHORIZATION => {
+            Err("the authorization header is always read: remove the header setting".to_owned())
+        }
         Ok(name) if name != COOKIE => Ok(name),
-        _ => Err(format!("{name:?} cannot be the header of a token")),
+        _ => Err(format!("{name:?} cannot be used as a token header")),
     }
 }
 
@@ -264,7 +269,7 @@ impl GrantForm {
         }
         if values.iter().any(|value| value == "*") {
             return Err(
-                "a value is compared as it is; for everybody of a provider, take the claim iss and its issuer"
+                "value does not support wildcards; to match all users of a provider, use the claim iss with the provider's issuer"
                     .to_owned(),
             );
         }
@@ -276,7 +281,7 @@ impl GrantForm {
             tracing::warn!(
                 claim = self.claim,
                 ?values,
-                "a grant names tenants, but its right admin is about the whole program"
+                "a grant lists tenants, but its admin permission applies to the whole process"
             );
         }
         provider.rules.add(self.claim, values, grant);

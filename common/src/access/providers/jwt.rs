@@ -66,16 +66,18 @@ impl<'t> Jwt<'t> {
     /// For how many more seconds the token counts at the time `now`, in seconds since 1970.
     pub(super) fn seconds_left(&self, now: f64) -> Result<f64, ProviderError> {
         if self.header.crit.is_some() {
-            return Err(ProviderError::refused("the token needs an extension that is not known"));
+            return Err(ProviderError::refused("the token requires an unsupported extension"));
         }
         let end = self.claims.time("exp");
-        let left = end.ok_or(ProviderError::refused("the token does not say when it expires"))? + SKEW - now;
+        let left = end.ok_or(ProviderError::refused("the token has no expiration time (exp)"))? + SKEW - now;
         if left <= 0.0 {
             return Err(ProviderError::refused("the token has expired"));
         }
         let is_ahead = |name| self.claims.time(name).is_some_and(|time| time > now + SKEW);
         if is_ahead("nbf") || is_ahead("iat") {
-            return Err(ProviderError::refused("the token is not valid yet; is a clock wrong?"));
+            return Err(ProviderError::refused(
+                "the token is not valid yet; check the clocks of this server and the provider",
+            ));
         }
         Ok(left)
     }

@@ -75,19 +75,20 @@ impl KeySet {
         struct KeySetForm {
             keys: Vec<Value>,
         }
-        let form: KeySetForm = serde_json::from_str(json).map_err(|error| format!("no set of keys (JWKS): {error}"))?;
+        let form: KeySetForm =
+            serde_json::from_str(json).map_err(|error| format!("invalid key set (JWKS): {error}"))?;
         let keys: Vec<Key> = form.keys.iter().filter_map(Key::of).collect();
         match keys.len() {
-            0 => Err("the set has no public key for signatures".to_owned()),
+            0 => Err("the key set has no public signing key".to_owned()),
             1..=MOST_KEYS => Ok(Self(keys)),
-            _ => Err(format!("the set has more than {MOST_KEYS} keys")),
+            _ => Err(format!("the key set has more than {MOST_KEYS} keys")),
         }
     }
 
     /// Reads one key on P-256 in PEM, as AWS has them for its load balancers.
     pub(super) fn from_pem(id: &str, pem: &str) -> Result<Self, String> {
-        let der = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()).map_err(|_| "no public key in PEM")?;
-        let point = der.strip_prefix(P256_PREFIX).ok_or("no key on the curve P-256")?;
+        let der = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()).map_err(|_| "not a PEM public key")?;
+        let point = der.strip_prefix(P256_PREFIX).ok_or("not a P-256 key")?;
         Ok(Self(vec![Key {
             id: Some(id.to_owned()),
             algorithm: None,

@@ -77,7 +77,7 @@ impl Providers {
 
     pub(super) fn sign_in(&self, name: &str) -> Result<SignIn<'_>, ProviderError> {
         let found = self.sign_ins().find(|sign_in| *sign_in.provider.name == *name);
-        found.ok_or_else(|| ProviderError::refused_for("nobody signs in at a provider of this name", name))
+        found.ok_or_else(|| ProviderError::refused_for("no provider with this name supports browser sign-in", name))
     }
 
     /// Fails where a client's secret cannot be read. Blocks.
@@ -97,7 +97,7 @@ impl Providers {
         let mut values = headers.get_all(header).into_iter();
         let (Some(value), None) = (values.next(), values.next()) else {
             return Some(Err(ProviderError::refused_for(
-                "a header with a token came twice",
+                "the request has a duplicate token header",
                 header.as_str(),
             )));
         };
@@ -105,7 +105,7 @@ impl Providers {
         let user = self.by_token(token, digest_of(token), Some(header)).await;
         Some(user.unwrap_or_else(|| {
             Err(ProviderError::refused_for(
-                "a header for tokens has no JWT",
+                "the token header does not contain a JWT",
                 header.as_str(),
             ))
         }))

@@ -17,8 +17,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const GOOGLE: (&str, &str) = ("https://accounts.google.com", "accounts.google.com");
 
 /// What is said wherever a user may lack a grant for this reason.
-pub(in crate::access) const GROUPS_ARE_CUT: &str = "the provider did not send all groups of the user, who is in too many; have it \
-                                                    send only those of this application, or roles";
+pub(in crate::access) const GROUPS_ARE_CUT: &str = "the provider did not send all groups because the user is in too \
+    many; configure it to send only this application's groups, or roles";
 
 pub(super) struct Provider {
     pub(super) name: Arc<str>,
@@ -83,9 +83,9 @@ impl Provider {
         }
         if facts.is_empty() {
             let reason = if groups_are_cut {
-                format!("no grant fits {name}: {GROUPS_ARE_CUT}")
+                format!("no grant matches {name}: {GROUPS_ARE_CUT}")
             } else {
-                format!("no grant fits {name}: {}", self.rules.seen(claims))
+                format!("no grant matches {name}: {}", self.rules.seen(claims))
             };
             return Err(ProviderError::NoGrant { user: name, reason });
         }
@@ -108,16 +108,16 @@ impl Provider {
 
 pub(super) fn wrong_issuer(token: &Jwt<'_>) -> ProviderError {
     ProviderError::refused_for(
-        "the token is of another issuer",
+        "the token is from a different issuer",
         token.claims.text("iss").unwrap_or_default(),
     )
 }
 
 pub(super) fn wrong_audience(token: &Jwt<'_>) -> ProviderError {
     match &token.header.signer {
-        Some(signer) => ProviderError::refused_for("the token is of another load balancer or client", signer),
+        Some(signer) => ProviderError::refused_for("the token is from a different load balancer or client", signer),
         None => ProviderError::refused_for(
-            "the token is for another audience",
+            "the token is for a different audience",
             &token.claims.values("aud").join(", "),
         ),
     }

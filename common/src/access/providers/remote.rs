@@ -116,8 +116,10 @@ impl Remote {
         };
         match verdict {
             Verdict::Signed => Ok(()),
-            Verdict::Forged => Err(ProviderError::refused("the token's signature is wrong")),
-            Verdict::UnknownKey => Err(ProviderError::refused("no key of the provider has signed the token")),
+            Verdict::Forged => Err(ProviderError::refused("the token's signature is invalid")),
+            Verdict::UnknownKey => Err(ProviderError::refused(
+                "the token is not signed by any of the provider's keys",
+            )),
         }
     }
 }

@@ -134,13 +134,13 @@ impl SignIn<'_> {
         let state = parameter(query, "state").unwrap_or_default();
         let attempt = Attempt::resume(sessions, &self.provider.name, &state, headers, self.is_tls())?;
         let token = self.redeem(self.code(query)?, attempt.verifier(), base).await?;
-        let token =
-            Jwt::parse(token.as_bytes()).ok_or(ProviderError::refused("the provider's ID token is no signed JWT"))?;
+        let token = Jwt::parse(token.as_bytes())
+            .ok_or(ProviderError::refused("the provider's ID token is not a signed JWT"))?;
         let subject = self.check(&token, &attempt).await?;
         let identity = self.provider.identify(&token.claims)?;
         if identity.facts.len() > MOST_FACTS {
             return Err(ProviderError::refused(
-                "more grants fit the user than a cookie can hold",
+                "the user matches more grants than fit in a session cookie",
             ));
         }
         let mut content = vec![u8::from(identity.groups_are_cut)];
@@ -214,7 +214,10 @@ impl SignIn<'_> {
     fn code(&self, query: &str) -> Result<String, ProviderError> {
         // RFC 9207
         if let Some(issuer) = parameter(query, "iss").filter(|issuer| issuer != self.provider.issuer()) {
-            return Err(ProviderError::refused_for("the answer is of another issuer", &issuer));
+            return Err(ProviderError::refused_for(
+                "the response is from a different issuer",
+                &issuer,
+            ));
         }
         if let Some(error) = parameter(query, "error") {
             let said = format!("{error} {}", parameter(query, "error_description").unwrap_or_default());
@@ -223,7 +226,9 @@ impl SignIn<'_> {
                 said.trim(),
             ));
         }
-        parameter(query, "code").ok_or(ProviderError::refused("the provider's answer has no code"))
+        parameter(query, "code").ok_or(ProviderError::refused(
+            "the provider's response has no authorization code",
+        ))
     }
 
     /// The ID token that the provider gives for a code.
@@ -231,7 +236,7 @@ impl SignIn<'_> {
         let endpoints = self.provider.remote.endpoints.get().await?;
         let client = self.provider.remote.client.clone();
         let Ok(Ok(turn)) = tokio::time::timeout(PATIENCE, self.own.turns.0.clone().acquire_owned()).await else {
-            return Err(client.failed(&endpoints.token, "too many sign-ins wait for the provider"));
+            return Err(client.failed(&endpoints.token, "too many sign-ins are waiting for the provider"));
         };
         let (own, redirect_uri) = (self.own.clone(), self.redirect_uri(base));
         let redeemed = tokio::task::spawn_blocking(move || {
@@ -252,13 +257,13 @@ impl SignIn<'_> {
         }
         if let Some(party) = claims.text("azp").filter(|party| party != client_id) {
             return Err(ProviderError::refused_for(
-                "the token was given to another client",
+                "the token was issued to a different client",
                 party,
             ));
         }
         self.provider.check(token, Bearer::Provider).await?;
         if claims.text("nonce") != Some(&attempt.nonce()) {
-            return Err(ProviderError::refused("the token's nonce is not that of this sign-in"));
+            return Err(ProviderError::refused("the token's nonce does not match this sign-in"));
         }
         let subject = claims.text("sub").map(str::to_owned);
         subject.ok_or(ProviderError::refused("the token has no subject"))
@@ -305,7 +310,10 @@ impl Registration {
                 let said = answer.error_description.unwrap_or_default().replace(code, "…");
                 let said = secret.map_or(said.clone(), |secret| said.replace(&secret, "…"));
                 client.failed(&at.token, format_args!("{} {}", quoted(&error), quoted(&said)));
-                Err(ProviderError::refused_for("the provider did not take the code", &error))
+                Err(ProviderError::refused_for(
+                    "the provider rejected the authorization code",
+                    &error,
+                ))
             }
             _ => Err(client.failed(&at.token, format_args!("status {status}, and no ID token"))),
         }

@@ -137,20 +137,23 @@ async fn each_check_of_the_claims_refuses_by_its_own_text() {
         (json!({}), "p:u1 in 1:0"),
         (json!({"aud": ["other", "vt"], "azp": "other"}), "p:u1 in 1:0"),
         (json!({"nbf": now + 10}), "p:u1 in 1:0"),
-        (json!({"aud": "vt2"}), "401 the token is for another audience: \"vt2\""),
-        (json!({"aud": null}), "401 the token is for another audience"),
+        (
+            json!({"aud": "vt2"}),
+            "401 the token is for a different audience: \"vt2\"",
+        ),
+        (json!({"aud": null}), "401 the token is for a different audience"),
         (
             json!({"iss": format!("{ISSUER}/")}),
-            "401 the token is of another issuer",
+            "401 the token is from a different issuer",
         ),
-        (json!({"iss": null}), "401 the token is of another issuer"),
+        (json!({"iss": null}), "401 the token is from a different issuer"),
         (json!({"exp": now - 60}), "401 the token has expired"),
-        (json!({"exp": null}), "401 the token does not say when it expires"),
-        (json!({"exp": "never"}), "401 the token does not say when it expires"),
+        (json!({"exp": null}), "401 the token has no expiration time"),
+        (json!({"exp": "never"}), "401 the token has no expiration time"),
         (json!({"exp": 1e300}), "p:u1 in 1:0"),
         (json!({"nbf": now + 600}), "401 the token is not valid yet"),
         (json!({"iat": now + 600}), "401 the token is not valid yet"),
-        (json!({"sub": "u2"}), "403 no grant fits p:u2: sub has \"u2\""),
+        (json!({"sub": "u2"}), "403 no grant matches p:u2: sub has \"u2\""),
         (json!({"preferred_username": "a\nb"}), "p:ab in 1:0"),
     ] {
         let outcome = world.selects(&world.token(&changes)).await;
@@ -175,7 +178,7 @@ async fn only_a_key_of_the_provider_signs() {
     );
     let (algorithm, wrong) = (
         "401 the token's algorithm is not accepted",
-        "401 the token's signature is wrong",
+        "401 the token's signature is invalid",
     );
     for (token, expected) in [
         (signed(&world.key, &header("ES256", None), &good), "p:u1 in 1:0"),
@@ -188,18 +191,18 @@ async fn only_a_key_of_the_provider_signs() {
         (swapped, wrong),
         (
             signed(&new_key(), &header("ES256", None), &good),
-            "401 no key of the provider",
+            "401 the token is not signed by any of the provider's keys",
         ),
         (
             signed(&world.key, &header("ES256", Some("k2")), &good),
-            "401 no key of the provider",
+            "401 the token is not signed by any of the provider's keys",
         ),
         (
             signed(&world.key, &json!({"alg": "ES256", "crit": ["b64"]}), &good),
-            "401 the token needs an extension",
+            "401 the token requires an unsupported extension",
         ),
-        ("a.b.c".to_owned(), "401 the credentials are wrong"),
-        ("..".to_owned(), "401 the credentials are wrong"),
+        ("a.b.c".to_owned(), "401 invalid credentials"),
+        ("..".to_owned(), "401 invalid credentials"),
     ] {
         let outcome = world.selects(&token).await;
         assert!(outcome.starts_with(expected), "{token}: {outcome}");
@@ -248,7 +251,7 @@ async fn the_grants_of_one_provider_are_not_those_of_another() {
         world
             .selects(&of_other("u1"))
             .await
-            .starts_with("403 no grant fits q:u1")
+            .starts_with("403 no grant matches q:u1")
     );
     let stranger = format!("Bearer {}", of_other("u1"));
     assert!(
@@ -279,11 +282,14 @@ async fn the_header_of_a_provider_counts_first_and_alone() {
         (&[fixed], "grafana in 0:0"),
         (&[fixed, ("x-id-token", "")], "grafana in 0:0"),
         (&[fixed, ("x-id-token", &old)], "401 the token has expired"),
-        (&[fixed, ("x-id-token", "ann")], "401 a header for tokens has no JWT"),
-        (&[id, id], "401 a header with a token came twice"),
+        (
+            &[fixed, ("x-id-token", "ann")],
+            "401 the token header does not contain a JWT",
+        ),
+        (&[id, id], "401 the request has a duplicate token header"),
         (
             &[("x-forwarded-user", "u1"), ("x-other", &good)],
-            "401 credentials are needed",
+            "401 credentials are required",
         ),
     ] {
         let outcome = world.outcome(Right::Select, headers).await;
@@ -295,6 +301,6 @@ async fn the_header_of_a_provider_counts_first_and_alone() {
     assert!(
         streams
             .unwrap_err()
-            .contains("Grafana forwards no user's token when it streams")
+            .contains("Grafana does not forward the user's token when streaming")
     );
 }

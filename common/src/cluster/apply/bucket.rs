@@ -80,11 +80,11 @@ pub(super) fn settle(state: &mut ClusterState, events: &[Event]) {
 }
 
 fn given_up() -> String {
-    "the attempt was given up".to_owned()
+    "the attempt was aborted".to_owned()
 }
 
 fn not_there(day: u32) -> String {
-    format!("{} is not in the bucket", Date(day))
+    format!("partition {} is not in the bucket", Date(day))
 }
 
 impl BucketDays {
@@ -164,7 +164,7 @@ impl BucketDays {
     ) -> Result<Moving, String> {
         let before = due_before.min(facts.final_before);
         if self.job.is_some() || day != self.next_day(facts.first_day) || day >= before {
-            return Err(format!("{} is not to be moved now", Date(day)));
+            return Err(format!("partition {} is not due to be moved to the bucket", Date(day)));
         }
         let part_of = |node: &NodeId| (*node, parts.get(node).cloned().unwrap_or_default());
         Ok(Moving {
@@ -180,7 +180,7 @@ impl BucketDays {
 
     fn begin(&mut self, generation: u64, token: u64, task: BucketTask, facts: &BucketFacts) -> Result<(), String> {
         if self.home.is_none() || generation != self.generation + 1 {
-            return Err("something else has begun to write to the bucket".to_owned());
+            return Err("another job has started writing to the bucket".to_owned());
         }
         let erasure = facts.erasure;
         (self.generation, self.token) = (generation, token);
@@ -273,7 +273,10 @@ impl BucketDays {
 
     fn move_again(&mut self, day: u32, why: &str, facts: &BucketFacts) -> Result<(), String> {
         if !self.is_on_disks(day) {
-            return Err(format!("{} is not both in the bucket and on the disks", Date(day)));
+            return Err(format!(
+                "partition {} is not both in the bucket and on local disks",
+                Date(day)
+            ));
         }
         self.take_back(day, facts);
         self.fail(format!("{}: {why}", Date(day)));
@@ -315,7 +318,10 @@ impl BucketDays {
 
     fn release(&mut self, before: u32) -> Result<(), String> {
         if before > self.read_before {
-            return Err(format!("days before {} are still read from the disks", Date(before)));
+            return Err(format!(
+                "partitions before {} are still read from local disks",
+                Date(before)
+            ));
         }
         self.on_disks_from = self.on_disks_from.max(before);
         while let Some(entry) = self.earlier.first_entry().filter(|entry| *entry.get() < before) {
@@ -330,7 +336,7 @@ impl BucketDays {
             return Ok(());
         }
         if self.moved_before > 0 {
-            return Err("the cluster has begun to move days by itself".to_owned());
+            return Err("the cluster has already started moving its own partitions to the bucket".to_owned());
         }
         let store = store.to_owned();
         *self = Self {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(super) fn keep_from(state: &mut ClusterState, day: u32) -> Result<Vec<Event>, Refused> {
     // Older days would go with it, which take no room on any disk.
     if !state.bucket.days.is_empty() {
-        let why = "no day is given up for a disk while there are days in the bucket";
+        let why = "partitions are not deleted to free disk space while the bucket holds partitions";
         return Err(Refused::BadBucket(why.to_owned()));
     }
     match state.today {

@@ -49,7 +49,8 @@ impl Erasures {
         let number = self.0.last().map_or(1, |last| last.number + 1);
         if self.0.len() >= MOST {
             let oldest = self.0.iter().position(|erasure| !erasure.is_in_force());
-            let why = || format!("{MOST} orders are in force, and no more can be: withdraw some that are done");
+            let why =
+                || format!("the limit of {MOST} active erasure requests is reached: withdraw some that are complete");
             self.0.remove(oldest.ok_or_else(|| Refused::BadErasure(why()))?);
         }
         self.0.push(Erasure {
@@ -65,9 +66,9 @@ impl Erasures {
     fn withdraw(&mut self, id: ErasureId, members: &BTreeSet<NodeId>) -> Result<bool, Refused> {
         let refused = |why: &str| Err(Refused::BadErasure(why.to_owned()));
         match self.get(id) {
-            None => refused("there is no such order"),
+            None => refused("the erasure request does not exist"),
             Some(erasure) if erasure.is_in_force() && !members.is_subset(&erasure.done_by) => {
-                refused("it can be withdrawn once all storage nodes have carried it out")
+                refused("the erasure request can be withdrawn only after all storage nodes have completed it")
             }
             Some(_) => Ok(self.advance(id, ErasureStage::Withdrawn, Erasure::is_in_force)),
         }

@@ -120,12 +120,12 @@ impl Keeping {
                 Ok(())
             }
             KeepOrder::Undo { day } => self.turn(*day, facts, |stage| match stage {
-                ThinStage::Final => Err("the time to undo it is over, and what was not kept is deleted"),
+                ThinStage::Final => Err("the undo period is over, and the spans that were not kept are deleted"),
                 _ => Ok(ThinStage::Undone),
             }),
             KeepOrder::Redo { day } => self.turn(*day, facts, |stage| match stage {
                 ThinStage::Undone | ThinStage::Again => Ok(ThinStage::Again),
-                _ => Err("it is thinned: only a day that was undone can be thinned again"),
+                _ => Err("the partition is downsampled: it can be downsampled again only after an undo"),
             }),
             KeepOrder::Confirm { day } => self.turn(*day, facts, |stage| match stage {
                 ThinStage::Undoable { until, left_seconds } => Ok(ThinStage::Undoable {
@@ -133,7 +133,7 @@ impl Keeping {
                     until: until.saturating_sub(left_seconds),
                 }),
                 ThinStage::Final => Ok(stage),
-                _ => Err("it was undone, and is whole"),
+                _ => Err("downsampling was undone, and the partition has all its spans"),
             }),
         }
     }
@@ -154,7 +154,7 @@ impl Keeping {
     ) -> Result<(), String> {
         let refused = |why| format!("{}: {why}", Date(day));
         let known = self.days.get_mut(&day).filter(|_| day >= facts.first_day);
-        let known = known.ok_or_else(|| refused("it was not thinned, or is no longer kept"))?;
+        let known = known.ok_or_else(|| refused("the partition was not downsampled, or is past its retention"))?;
         known.stage = next(known.stage).map_err(refused)?;
         Ok(())
     }
@@ -176,7 +176,7 @@ impl Keeping {
     fn leave(&mut self, before: u32, facts: &KeepFacts) -> Result<(), String> {
         let final_before = self.final_before(facts.first_day, facts.complete_before, facts.today);
         if before > final_before.max(self.left_before) {
-            return Err(format!("the days before {} may still change", Date(before)));
+            return Err(format!("partitions before {} may still change", Date(before)));
         }
         self.leave_before(before);
         Ok(())
@@ -187,10 +187,10 @@ impl Keeping {
             return Ok(());
         }
         if facts.today.is_none_or(|today| before >= today) {
-            return Err("a day takes spans for a day after its end".to_owned());
+            return Err("a partition must stay writable for one day after its end".to_owned());
         }
         if let Some(until) = facts.today.and_then(|today| self.closing_pause(today)) {
-            return Err(format!("the closing of partitions is paused until {}", Date(until)));
+            return Err(format!("making partitions read-only is paused until {}", Date(until)));
         }
         // Hints for a node whose disk turns out to be lost are written under the epoch of then, which must still take their days.
         facts.holders.as_ref().map_err(Clone::clone)?;
@@ -224,7 +224,7 @@ impl Keeping {
 
     fn begin(&mut self, day: u32, facts: &KeepFacts) -> Result<(), String> {
         if self.making.is_some() || self.due_day(facts) != Some(day) {
-            return Err(format!("{} is not to be thinned now", Date(day)));
+            return Err(format!("partition {} is not due for downsampling", Date(day)));
         }
         self.attempts += 1;
         self.making = Some(Making {
@@ -241,7 +241,7 @@ impl Keeping {
 
     fn made(&mut self, made: &Made, facts: &KeepFacts) -> Result<(), String> {
         let making = self.making.as_mut().filter(|making| making.attempt == made.attempt);
-        let making = making.ok_or("the attempt was given up")?;
+        let making = making.ok_or("the attempt was aborted")?;
         if !making.awaited.remove(&made.node) {
             return Ok(());
         }
@@ -305,13 +305,13 @@ impl Keeping {
         }
         self.turn(day, facts, |stage| match stage {
             ThinStage::Undoable { left_seconds: 0, .. } | ThinStage::Final => Ok(ThinStage::Final),
-            _ => Err("it can still be undone, or it was"),
+            _ => Err("downsampling can still be undone, or has been undone"),
         })
     }
 
     fn adopt(&mut self, own: &Self, facts: &KeepFacts) -> Result<(), String> {
         if self.attempts > 0 {
-            return Err("the cluster has begun to thin days by itself".to_owned());
+            return Err("the cluster has already started downsampling its own partitions".to_owned());
         }
         let mut closings = std::mem::take(&mut self.closings);
         if closings.last().map_or(0, |last| last.before) < own.closed_before() {

@@ -241,7 +241,9 @@ fn check_owners(state: &ClusterState, owners: &Owners) -> Result<(), Refused> {
     for (slot, replicas) in owners.iter().enumerate() {
         let distinct: BTreeSet<_> = replicas.iter().collect();
         if replicas.is_empty() || distinct.len() < replicas.len() {
-            return Err(Refused::BadPlacement(format!("the nodes of slot {slot}: {replicas:?}")));
+            return Err(Refused::BadPlacement(format!(
+                "slot {slot} has no replicas or duplicate replicas: {replicas:?}"
+            )));
         }
         replicas.iter().try_for_each(|node| known(state, *node).map(|_| ()))?;
     }

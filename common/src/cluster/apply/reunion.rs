@@ -45,20 +45,20 @@ fn check(state: &ClusterState, part: &Part) -> Result<(), Refused> {
     let bad = |why: &str| Err(Refused::BadPlacement(why.to_owned()));
     let (first, last) = part.epochs;
     if part.slots.len() != state.placement.slots.len() {
-        return bad("another number of slots");
+        return bad("the number of slots differs");
     }
     let is_far = |theirs: u64, own: u64| theirs > own.saturating_add(FARTHEST);
     if is_far(part.version, state.version) || is_far(last.0.into(), state.epoch.0.into()) {
-        return bad("its numbers are far from those that are known here");
+        return bad("the state version or epoch of the rejoining side is too far ahead of this cluster's");
     }
     let is_among = |epoch: Epoch| first <= epoch && epoch <= last;
     let mut own = state.placement.slots.iter().flatten();
     if first > last || is_among(state.epoch) || own.any(|entry| is_among(entry.from)) {
-        return bad("both parts have written under the same epochs");
+        return bad("both sides of the split brain have written in the same epochs");
     }
     for entry in part.slots.iter().flatten() {
         if !is_among(entry.from) {
-            return bad("an epoch that is not of the part");
+            return bad("an epoch does not belong to the rejoining side");
         }
         entry
             .replicas

@@ -40,7 +40,7 @@ pub(super) fn set_retention(state: &mut ClusterState, seconds: u64) -> Result<Ve
 fn replace(state: &mut ClusterState, settings: &Settings) -> Result<Vec<Event>, Refused> {
     check(settings)?;
     if settings.slots != state.settings.slots {
-        return Err(Refused::BadSettings("the number of slots is fixed".into()));
+        return Err(Refused::BadSettings("the number of slots cannot be changed".into()));
     }
     let changed = state.settings != *settings;
     state.settings = settings.clone();

@@ -32,7 +32,7 @@ pub(super) fn plan_moves(state: &mut ClusterState, moves: &[Move]) -> Result<Vec
     for of in moves {
         check_move(state, of)?;
         if planned.running.values().any(|other| overlap(&other.of, of)) {
-            return Err(bad("another transfer is about some of it"));
+            return Err(bad("it overlaps another transfer"));
         }
         planned.last_id += 1;
         let (id, of) = (planned.last_id, of.clone());
@@ -55,16 +55,16 @@ fn overlap(a: &Move, b: &Move) -> bool {
 fn check_move(state: &ClusterState, of: &Move) -> Result<(), Refused> {
     known(state, of.to)?;
     if of.slots.is_empty() {
-        return Err(bad("it is about no slots"));
+        return Err(bad("it has no slots"));
     }
     if of.epochs.1 > state.sealed {
         return Err(bad("its epochs are not sealed"));
     }
     if !state.in_sync(of.from) {
-        return Err(bad("its source is out of sync"));
+        return Err(bad("its source is a stale replica"));
     }
     if of.leaves == Some(of.to) || !of.slots.iter().all(|slot| is_sound(state, of, slot)) {
-        return Err(bad("it does not fit the placement"));
+        return Err(bad("it does not match the placement"));
     }
     Ok(())
 }
@@ -98,7 +98,7 @@ fn transfer_mut(state: &mut ClusterState, id: u64) -> Result<&mut Transfer, Refu
 pub(super) fn begin(state: &mut ClusterState, id: u64) -> Result<Vec<Event>, Refused> {
     let from = transfer_mut(state, id)?.of.from;
     if !state.in_sync(from) {
-        return Err(bad("its source is out of sync"));
+        return Err(bad("its source is a stale replica"));
     }
     let transfer = transfer_mut(state, id)?;
     transfer.attempt += 1;
@@ -112,7 +112,7 @@ pub(super) fn complete(state: &mut ClusterState, id: u64, attempt: u64) -> Resul
         return Err(Refused::NoTransfer(id));
     }
     if !state.in_sync(transfer.of.to) {
-        return Err(bad("its target is out of sync"));
+        return Err(bad("its target is a stale replica"));
     }
     for slot in transfer.of.slots.iter() {
         if let Some(entry) = entry_mut(state, slot, transfer.of.epochs) {
@@ -148,7 +148,7 @@ pub(super) fn release(
         !apart && !other.of.slots.intersection(slots).is_empty()
     });
     if busy || slots.is_empty() || !slots.iter().all(|slot| is_surplus(state, slot, epochs, node)) {
-        return Err(bad("it does not fit the placement"));
+        return Err(bad("it does not match the placement"));
     }
     for slot in slots.iter() {
         if let Some(entry) = entry_mut(state, slot, epochs) {

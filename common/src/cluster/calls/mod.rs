@@ -122,7 +122,7 @@ pub trait StorageNode: Send + Sync + 'static {
     /// As [`Self::write`]; [`WriteError::Unavailable`] also where this node does not reach the other one, or runs a release that
     /// passes nothing on.
     async fn relay(&self, _target: NodeId, _write: ReplicaWrite) -> Result<(), WriteError> {
-        Err(WriteError::Unavailable("this node passes no writes on".to_owned()))
+        Err(WriteError::Unavailable("this node does not relay writes".to_owned()))
     }
 
     /// Marks `target` as out of sync, by consensus; any node passes the call on to the leader. Returns the generation of
@@ -132,12 +132,14 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Takes a duty or keeps it, by consensus, if the beat is the last one; any node passes the call on to the leader. Returns the duty
     /// as it is then.
     async fn take_duty(&self, _: Duty) -> Result<Duty, WriteError> {
-        Err(WriteError::Unavailable("this node remembers no duties".to_owned()))
+        Err(WriteError::Unavailable("this node does not support leases".to_owned()))
     }
 
     /// Keeps a notice until its sender comes with the next one, or for an hour, and answers with those of others.
     async fn exchange(&self, _: Notice) -> Result<Vec<Notice>, WriteError> {
-        Err(WriteError::Unavailable("this node keeps no notices".to_owned()))
+        Err(WriteError::Unavailable(
+            "this node does not relay messages between nodes".to_owned(),
+        ))
     }
 
     /// The same node, to be asked about erasures; `None` where its store cannot erase.

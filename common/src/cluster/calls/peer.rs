@@ -87,7 +87,7 @@ pub trait PeerNode: StorageNode {
     /// When it cannot tell.
     async fn stored(&self, _tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
         Err(WriteError::Unavailable(
-            "the node does not count what tenants store".into(),
+            "the node does not track storage usage by tenant".into(),
         ))
     }
 }

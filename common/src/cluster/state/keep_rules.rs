@@ -54,13 +54,16 @@ impl KeepRules {
         let rules = self.keep.iter();
         let bytes = rules.map(|rule| rule.name.len() + rule.plan.len() + 32 * rule.tenants.len());
         if self.full_days < Self::LEAST_FULL_DAYS {
-            Err(format!("days stay whole for at least {} days", Self::LEAST_FULL_DAYS))
+            Err(format!(
+                "data must be kept in full for at least {} days",
+                Self::LEAST_FULL_DAYS
+            ))
         } else if self.one_in > MAX_WEIGHT {
-            Err(format!("one_in is at most {MAX_WEIGHT}"))
+            Err(format!("one_in must be at most {MAX_WEIGHT}"))
         } else if self.keep.len() > Self::MOST_RULES {
             Err(format!("there can be at most {} rules", Self::MOST_RULES))
         } else if self.text.len() + bytes.sum::<usize>() > Self::MOST_BYTES {
-            Err(format!("the rules take more than {} KiB", Self::MOST_BYTES >> 10))
+            Err(format!("the rules are larger than {} KiB", Self::MOST_BYTES >> 10))
         } else {
             self.keep.iter().try_for_each(|rule| rule.search().map(drop))
         }
@@ -89,7 +92,7 @@ impl KeepRule {
         plan.check().map_err(|why| bad(&why))?;
         match plan.shape {
             Shape::Summaries(_) => Ok(plan),
-            _ => Err(bad(&"it is no search for traces")),
+            _ => Err(bad(&"the query is not a trace search")),
         }
     }
 

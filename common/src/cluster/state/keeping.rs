@@ -258,14 +258,17 @@ impl ClusterState {
             (self.placement.history(slot).iter()).any(|entry| entry.misplaced(owners) > 0)
         };
         if !self.transfers.running.is_empty() || (0..self.settings.slots).map(Slot).any(is_misplaced) {
-            return Err("spans are being moved, or copies are missing".to_owned());
+            return Err("rebalancing is in progress, or replicas are missing".to_owned());
         }
         let holders: BTreeSet<NodeId> = self.placement.all_owners().into_iter().flatten().collect();
         if let Some(node) = holders.iter().find(|node| !self.in_sync(**node)) {
-            return Err(format!("node {node} is out of sync"));
+            return Err(format!("node {node} is a stale replica"));
         }
         match self.erasures.in_force().find(|of| !holders.is_subset(&of.done_by)) {
-            Some(erasure) => Err(format!("erasure {} is not carried out on all nodes", erasure.number)),
+            Some(erasure) => Err(format!(
+                "erasure request {} is not complete on all nodes",
+                erasure.number
+            )),
             None => Ok(holders),
         }
     }

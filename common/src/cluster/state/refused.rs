@@ -7,38 +7,38 @@ use serde::{Deserialize, Serialize};
 /// Why a command was not accepted.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 pub enum Refused {
-    #[error("there is a cluster already")]
+    #[error("the cluster is already initialized")]
     AlreadyInitialised,
-    #[error("there is no cluster yet")]
+    #[error("the cluster is not initialized yet")]
     NotInitialised,
-    #[error("node {0} is no member")]
+    #[error("node {0} is not a cluster member")]
     NoMember(NodeId),
-    #[error("node {0} is a member already")]
+    #[error("node {0} is already a cluster member")]
     IsMember(NodeId),
     /// The node has no mark of this generation, or it is not closing where it must
-    #[error("node {node} has no fitting mark of generation {generation}")]
+    #[error("node {node} has no matching stale mark of generation {generation}")]
     NoSuchMark { node: NodeId, generation: u64 },
     /// The placement was computed from another epoch
-    #[error("the placement was made for epoch {0:?}")]
+    #[error("the placement is outdated: it was computed for epoch {0:?}")]
     StalePlacement(Epoch),
-    #[error("bad placement: {0}")]
+    #[error("invalid placement: {0}")]
     BadPlacement(String),
-    #[error("bad settings: {0}")]
+    #[error("invalid settings: {0}")]
     BadSettings(String),
     /// It lies beyond tomorrow
-    #[error("{day} is no day that spans can be of: the storage nodes agree that it is {today}")]
+    #[error("{day} is too far in the future: the storage nodes agree that today is {today}")]
     WrongDay { day: String, today: String },
     /// It still holds slots, or is not draining
     #[error("node {0} cannot be removed: it still holds slots or is not draining")]
     InUse(NodeId),
-    #[error("epoch {0:?} is not over")]
+    #[error("epoch {0:?} has not ended")]
     NotOver(Epoch),
-    #[error("transfers are paused")]
+    #[error("rebalancing is paused")]
     Paused,
     /// There is none of this id, or it was begun anew
-    #[error("there is no transfer {0}, or it was begun anew")]
+    #[error("transfer {0} does not exist, or was restarted")]
     NoTransfer(u64),
-    #[error("bad move: {0}")]
+    #[error("invalid transfer: {0}")]
     BadMove(String),
     #[error("{0}")]
     BadErasure(String),
@@ -47,22 +47,22 @@ pub enum Refused {
     #[error("{0}")]
     BadBucket(String),
     /// Some member may run a release that does not know the command
-    #[error("not all storage nodes know this yet: upgrade all of them, and start or remove those that are away")]
+    #[error("not all storage nodes support this yet: upgrade all of them, and start or remove those that are down")]
     NotAllKnow(Level),
     /// A node was to be drained, and its spans would have nowhere to go
     #[error("{}", too_few(*remaining, *copies))]
     TooFewRemain { remaining: usize, copies: u8 },
     /// By a leader of a later release
-    #[error("refused for a reason that this release does not know: {0}")]
+    #[error("rejected for a reason that this release does not know: {0}")]
     #[serde(untagged)]
     Newer(serde_json::Value),
 }
 
 fn too_few(remaining: usize, copies: u8) -> String {
     let way_out = match remaining {
-        0 => "start another one first".to_owned(),
+        0 => "start another storage node first".to_owned(),
         _ => format!(
-            "start more nodes first, or lower the number of copies: vtctl settings replication_factor={remaining}"
+            "start more nodes first, or lower the replication factor: vtctl settings replication_factor={remaining}"
         ),
     };
     let remain = match remaining {
@@ -70,7 +70,7 @@ fn too_few(remaining: usize, copies: u8) -> String {
         1 => "one storage node would remain".to_owned(),
         _ => format!("{remaining} storage nodes would remain"),
     };
-    format!("{remain} that takes new spans, and each span has {copies} copies: {way_out}")
+    format!("{remain} to accept new spans, and the replication factor is {copies}: {way_out}")
 }
 
 pub(crate) fn known(state: &ClusterState, node: NodeId) -> Result<&Member, Refused> {

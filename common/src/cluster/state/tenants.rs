@@ -230,14 +230,14 @@ impl ListedTenants {
 
     fn check(&self, tenant: TenantId, policy: TenantPolicy) -> Result<(), String> {
         if policy.retention_days == Some(0) {
-            return Err("a retention is at least a day".to_owned());
+            return Err("the retention must be at least one day".to_owned());
         }
         if policy.max_bytes == Some(0) {
-            return Err("a quota of 0 bytes lets nothing be stored; max_bytes=none lifts the quota".to_owned());
+            return Err("a quota of 0 bytes would allow no data; use max_bytes=none to remove the quota".to_owned());
         }
         match self.0.len() >= MOST_TENANT_POLICIES && !self.0.contains_key(&tenant) {
             true => Err(format!(
-                "{MOST_TENANT_POLICIES} tenants have a retention or a quota of their own, and no more can"
+                "the limit of {MOST_TENANT_POLICIES} tenants with their own retention or quota is reached"
             )),
             false => Ok(()),
         }

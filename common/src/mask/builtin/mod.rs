@@ -58,7 +58,7 @@ impl Builtin {
     pub(super) fn named(name: &str) -> Result<Self, String> {
         Self::ALL.into_iter().find(|it| it.name() == name).ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
-            format!("no built-in rule is called {name:?}: there are {known}")
+            format!("unknown built-in rule {name:?}: the built-in rules are {known}")
         })
     }
 

@@ -39,7 +39,7 @@ fn mistakes_are_named() {
         ("", "no rule"),
         ("# builtin = 'all'", "no rule"),
         ("builtin = []", "`builtin` is empty"),
-        ("builtin = 'mail'", "there are private_key"),
+        ("builtin = 'mail'", "the built-in rules are private_key"),
         ("builtins = 'all'", "unknown field `builtins`"),
         ("[[rule]]\nname = 'a'", "rule 1 (a): it needs `attributes`"),
         ("[[rule]]\npattern = 'a'", "rule 1: it needs a `name`"),

@@ -47,7 +47,8 @@ impl Converter {
         match json.end() {
             Ok(()) => Ok((self.out.finish(), self.left_out)),
             Err(error) => Err(JsonError(format!(
-                "{error}: a request is one JSON object; of a file with one in each line, send each line by itself"
+                "{error}: a request must be a single JSON object; if the file has one object per line, send each line \
+                 as a separate request"
             ))),
         }
     }
@@ -89,10 +90,7 @@ impl Converter {
                     map.next_value_seed(At { to: self, field, place })?;
                     self.path.pop();
                     if message.is_union && before > start && self.out.len() > before {
-                        self.leave_out(format_args!(
-                            "expected one value, {} takes the place of another",
-                            field.json
-                        ));
+                        self.leave_out(format_args!("expected one value, but {} overrides another", field.json));
                     }
                 }
                 Err(name) => {
@@ -209,7 +207,7 @@ impl Visitor<'_> for Name {
     type Value = Result<&'static Field, Box<str>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of a field")
+        f.write_str("a field name")
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
@@ -258,7 +256,7 @@ impl At<'_> {
     fn unlike(self, got: &str) {
         let expected = match (self.field.kind, self.place) {
             (Kind::Messages(_), Place::Item) => "an object",
-            (Kind::Texts, Place::Item) => "a text",
+            (Kind::Texts, Place::Item) => "a string",
             (kind, _) => expected(kind),
         };
         self.to.leave_out(format_args!("expected {expected}, got {got}"));

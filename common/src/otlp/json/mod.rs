@@ -122,7 +122,7 @@ fn convert(
     let read = match std::str::from_utf8(json) {
         Ok(text) => self::read(request, text),
         Err(error) => Err(JsonError(format!(
-            "text is not valid utf-8 at byte {}",
+            "string is not valid UTF-8 at byte {}",
             error.valid_up_to()
         ))),
     };
@@ -142,7 +142,7 @@ pub fn replaced(json: &[u8]) -> Option<String> {
     let error = std::str::from_utf8(json).err().filter(|_| decode(json).is_err())?;
     let at = error.valid_up_to();
     Some(format!(
-        "characters that are not in UTF-8, the first at byte {at}: JSON is sent in that encoding"
+        "invalid UTF-8 characters, the first at byte {at}: JSON must be encoded in UTF-8"
     ))
 }
 

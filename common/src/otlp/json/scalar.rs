@@ -159,16 +159,16 @@ fn varint(out: &mut MessageWriter, field: &Field, value: u64) {
 /// What JSON says for a field of this kind.
 pub(super) fn expected(kind: Kind) -> &'static str {
     match kind {
-        Kind::Text => "a text",
-        Kind::HexId => "a text of pairs of hexadecimal digits",
-        Kind::Base64 => "a text in base64",
+        Kind::Text => "a string",
+        Kind::HexId => "a string of hexadecimal digit pairs",
+        Kind::Base64 => "a base64 string",
         Kind::Bool => "true or false",
         Kind::Uint32 | Kind::Int64 | Kind::Fixed32 | Kind::Fixed64 => "an integer",
         Kind::Double => "a number",
-        Kind::Enum(_) => "a name or a number of the enumeration",
+        Kind::Enum(_) => "an enum name or number",
         Kind::Message(_) | Kind::Same(_) => "an object",
         Kind::Messages(_) => "an array of objects",
-        Kind::Texts => "an array of texts",
+        Kind::Texts => "an array of strings",
         Kind::Skipped => "nothing",
     }
 }

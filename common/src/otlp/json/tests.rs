@@ -122,18 +122,18 @@ fn what_cannot_be_taken_is_named_and_costs_nothing_else() {
     let cases = [
         (
             r#""traceId":"xyz1""#,
-            ".traceId: expected a text of pairs of hexadecimal digits, got \"xyz1\"",
+            ".traceId: expected a string of hexadecimal digit pairs, got \"xyz1\"",
         ),
         (
             r#""traceId":"123""#,
-            ".traceId: expected a text of pairs of hexadecimal digits, got \"123\"",
+            ".traceId: expected a string of hexadecimal digit pairs, got \"123\"",
         ),
         (
             r#""traceId":5"#,
-            ".traceId: expected a text of pairs of hexadecimal digits, got number 5",
+            ".traceId: expected a string of hexadecimal digit pairs, got number 5",
         ),
-        (r#""traceState":{}"#, ".traceState: expected a text, got an object"),
-        (r#""traceState":[1]"#, ".traceState: expected a text, got an array"),
+        (r#""traceState":{}"#, ".traceState: expected a string, got an object"),
+        (r#""traceState":[1]"#, ".traceState: expected a string, got an array"),
         (
             r#""startTimeUnixNano":-1"#,
             ".startTimeUnixNano: number -1 is out of range",
@@ -148,12 +148,9 @@ fn what_cannot_be_taken_is_named_and_costs_nothing_else() {
         ),
         (
             r#""kind":"SERVANT""#,
-            ".kind: expected a name or a number of the enumeration, got \"SERVANT\"",
+            ".kind: expected an enum name or number, got \"SERVANT\"",
         ),
-        (
-            r#""kind":true"#,
-            ".kind: expected a name or a number of the enumeration, got true",
-        ),
+        (r#""kind":true"#, ".kind: expected an enum name or number, got true"),
         (r#""events":5"#, ".events: expected an array of objects, got number 5"),
         (r#""events":[{},5]"#, ".events[1]: expected an object, got number 5"),
         (r#""events":[{},[[]]]"#, ".events[1]: expected an object, got an array"),
@@ -164,12 +161,12 @@ fn what_cannot_be_taken_is_named_and_costs_nothing_else() {
         ),
         (
             r#""attributes":[{"value":{"bytesValue":{"a":1}}}]"#,
-            ".attributes[0].value.bytesValue: expected a text in base64, got an object",
+            ".attributes[0].value.bytesValue: expected a base64 string, got an object",
         ),
         (r#""tags":[{"a":1}]"#, ": unknown field \"tags\""),
         (
             r#""attributes":[{"value":{"stringValue":"x","arrayValue":null,"intValue":0}}]"#,
-            ".attributes[0].value: expected one value, intValue takes the place of another",
+            ".attributes[0].value: expected one value, but intValue overrides another",
         ),
         (
             r#""attributes":[{"value":{"string":"x"}}]"#,
@@ -252,7 +249,7 @@ fn texts_that_are_not_unicode_get_replacement_characters() {
     // The letters are lost, and nobody else would tell.
     let told = converted.left_out.to_string();
     assert!(
-        told.starts_with("characters that are not in UTF-8, the first at byte 54"),
+        told.starts_with("invalid UTF-8 characters, the first at byte 54"),
         "{told}"
     );
 }
@@ -269,9 +266,9 @@ fn what_is_not_json_is_refused_with_its_place() {
     assert_eq!(error(""), "EOF while parsing a value at line 1 column 0");
     assert!(error("[]").starts_with("invalid type: sequence, expected an ExportTraceServiceRequest object"));
     assert!(error(r#"{"resourceSpans":[{}]"#).starts_with("EOF while parsing an object"));
-    assert!(error("// a span\n{}").contains("no comments") && error("```json\n{}").contains("Markdown"));
+    assert!(error("// a span\n{}").contains("does not allow comments") && error("```json\n{}").contains("Markdown"));
     assert!(error("{} {}").starts_with("trailing characters"));
-    assert!(error("{}\n{}\n").ends_with("send each line by itself"));
+    assert!(error("{}\n{}\n").ends_with("send each line as a separate request"));
     assert!(error(&second(r#""events":[{],"#)).starts_with("resourceSpans[0].scopeSpans[1].spans[1].events[0]: "));
     let broken = to_protobuf(b"{\"a\":\"\xff\"").unwrap_err().to_string();
     assert!(broken.contains("EOF while parsing an object at line 1"), "{broken}");

@@ -203,9 +203,11 @@ impl Serialize for Groups {
 impl<'de> Deserialize<'de> for Groups {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (width, len, Raw(bytes), states) = <(usize, usize, Raw<'_>, Vec<StateList>)>::deserialize(deserializer)?;
-        let keys = read_keys(width, len, bytes).ok_or_else(|| de::Error::custom("no keys of groups"))?;
+        let keys = read_keys(width, len, bytes).ok_or_else(|| de::Error::custom("the groups have no keys"))?;
         if states.iter().any(|states| states.len() != len) {
-            return Err(de::Error::custom("states of more or fewer groups"));
+            return Err(de::Error::custom(
+                "the number of aggregation states does not match the number of groups",
+            ));
         }
         Ok(Self {
             width,

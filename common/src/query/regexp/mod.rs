@@ -84,7 +84,9 @@ impl Regexp {
 pub fn to_regex(text: &str) -> Result<String, RegexpError> {
     match parse(text) {
         Ok((body, _)) => Ok(body),
-        Err(error) => Err(RegexpError::new(format!("bad regular expression {text:?}: {error}"))),
+        Err(error) => Err(RegexpError::new(format!(
+            "invalid regular expression {text:?}: {error}"
+        ))),
     }
 }
 

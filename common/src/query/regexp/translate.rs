@@ -83,7 +83,9 @@ impl<'t> Translator<'t> {
         }
         let too_large = |s: &str| !s.is_empty() && s.parse::<u32>().map_or(true, |n| n > MAX_REPEAT);
         if too_large(min) || too_large(max) {
-            return Err(RegexpError::new(format!("a repetition count is at most {MAX_REPEAT}")));
+            return Err(RegexpError::new(format!(
+                "a repetition count must be at most {MAX_REPEAT}"
+            )));
         }
         self.rest = rest;
         Ok(Some(format!("{{{bounds}}}")))
@@ -107,7 +109,7 @@ impl<'t> Translator<'t> {
             return if valid {
                 Ok(())
             } else {
-                Err(RegexpError::new(format!("invalid name of a group: {name:?}")))
+                Err(RegexpError::new(format!("invalid group name: {name:?}")))
             };
         }
         let flags: String = self
@@ -116,7 +118,7 @@ impl<'t> Translator<'t> {
             .take_while(|&c| c.is_ascii_alphabetic() || c == '-')
             .collect();
         match flags.chars().find(|c| !"imsU-".contains(*c)) {
-            Some(flag) => Err(RegexpError::new(format!("unknown flag of a group: {flag:?}"))),
+            Some(flag) => Err(RegexpError::new(format!("unknown group flag: {flag:?}"))),
             None => Ok(()),
         }
     }

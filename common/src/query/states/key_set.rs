@@ -53,7 +53,7 @@ impl<'de> Deserialize<'de> for KeySet {
         let (keys, rest) = bytes.as_chunks::<8>();
         let keys = keys.iter().map(|key| u64::from_le_bytes(*key));
         if !rest.is_empty() || !keys.clone().is_sorted_by(|a, b| a < b) {
-            return Err(de::Error::custom("no hashes in order"));
+            return Err(de::Error::custom("hashes are not sorted"));
         }
         Ok(Self(keys.collect()))
     }

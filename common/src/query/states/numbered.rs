@@ -23,7 +23,7 @@ macro_rules! numbered {
                     type Value = $enum;
 
                     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                        f.write_str("the number of a kind of state, and its content")
+                        f.write_str("an aggregation state's type number and content")
                     }
 
                     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<$enum, A::Error> {
@@ -31,7 +31,7 @@ macro_rules! numbered {
                             $(Some($number) => parts.next_element()?.map($enum::$variant),)+
                             _ => None,
                         };
-                        content.ok_or_else(|| A::Error::custom("no kind of state that this release knows"))
+                        content.ok_or_else(|| A::Error::custom("an aggregation state type that this release does not support"))
                     }
                 }
                 deserializer.deserialize_tuple(2, Numbered)

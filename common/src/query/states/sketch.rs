@@ -55,11 +55,11 @@ impl TryFrom<ReceivedBuckets> for Buckets {
     fn try_from(received: ReceivedBuckets) -> Result<Self, Self::Error> {
         let ReceivedBuckets { first, hits, total } = received;
         if first.saturating_add(hits.len()) > BUCKETS {
-            return Err("a bucket of no number");
+            return Err("invalid histogram bucket index");
         }
         let counts = || hits.iter().map(|hits| hits.cast_unsigned());
         if counts().try_fold(0, u64::checked_add) != Some(total) {
-            return Err("buckets with another total");
+            return Err("histogram bucket counts do not match the total");
         }
         let hits = Counters::new(counts(), total);
         Ok(Self { first, hits, total })

@@ -111,7 +111,10 @@ impl SpanGrouping {
         use FunctionKind::{Count, Max, Min, Quantile, Sum};
         for function in &query.functions {
             if !matches!(function.kind, Count | Sum | Min | Max | Quantile { .. }) {
-                let message = format!("whole traces are not asked for {:?}", function.kind);
+                let message = format!(
+                    "{:?} is not supported for aggregations over whole traces",
+                    function.kind
+                );
                 return Err(QueryError::Invalid(message));
             }
         }

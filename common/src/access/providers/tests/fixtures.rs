@@ -68,7 +68,7 @@ async fn dex_sends_groups_only_with_their_scope() {
     let without = by_bearer("groups", &["acme:sre"], json!({"email": "ann@example.com"})).await;
     assert_eq!(
         without,
-        "403 no grant fits p:ann@example.com: groups is missing or empty"
+        "403 no grant matches p:ann@example.com: groups is missing or empty"
     );
 }
 
@@ -89,7 +89,7 @@ async fn entra_has_ids_and_roles_and_leaves_out_too_many_groups() {
     ] {
         let refusal = by_bearer("groups", &[GROUP_ID], cut.clone()).await;
         assert!(
-            refusal.starts_with("403 no grant fits p:u1: the provider did not send all groups"),
+            refusal.starts_with("403 no grant matches p:u1: the provider did not send all groups"),
             "{refusal}"
         );
         assert_eq!(by_bearer("roles", &["Traces.Read"], cut).await, "p:u1 [1]");
@@ -118,7 +118,7 @@ async fn okta_cuts_its_list_without_a_word() {
         .outcome(Right::Select, &[("authorization", &token), ("accountid", "2")])
         .await;
     assert!(
-        refusal.starts_with("403 the user may not name this tenant; the provider did not send all"),
+        refusal.starts_with("403 the user has no access to this tenant; the provider did not send all"),
         "{refusal}"
     );
 }
@@ -164,7 +164,7 @@ async fn authentik_does_not_verify_addresses() {
         "p:ann [1]"
     );
     let refusal = by_bearer("email", &["boss@example.com"], claims).await;
-    assert_eq!(refusal, "403 no grant fits p:ann: email is not verified");
+    assert_eq!(refusal, "403 no grant matches p:ann: email is not verified");
 }
 
 #[tokio::test]

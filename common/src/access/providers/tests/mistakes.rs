@@ -14,17 +14,20 @@ async fn mistakes_are_named_without_secrets() {
     let changed = |from: &str, to: &str| with("").replace(from, to);
     let keys = "jwks_file = 'KEYS'";
     for (file, expected) in [
-        (provider(ISSUER, ""), "no [[grant]] names it"),
+        (provider(ISSUER, ""), "no [[grant]] refers to it"),
         (
             changed("provider = \"p\"", "provider = \"q\""),
             "grant 1: no [[provider]] has the name \"q\"",
         ),
         (changed("\"p\"", "\"a:b\""), "letters, digits"),
-        (changed("audiences = [\"vt\"]", ""), "whom tokens are for"),
-        (changed("\"sre\"", "\"*\""), "compared as it is"),
-        (changed("\"sre\"", "true"), "a text in quotes"),
+        (
+            changed("audiences = [\"vt\"]", ""),
+            "client_id or audiences is required",
+        ),
+        (changed("\"sre\"", "\"*\""), "does not support wildcards"),
+        (changed("\"sre\"", "true"), "a quoted string"),
         (changed("\"sre\"", "[]"), "must not be empty"),
-        (changed("tenants = [\"1:0\"]", ""), "grant 1: tenants must be given"),
+        (changed("tenants = [\"1:0\"]", ""), "grant 1: tenants is required"),
         (
             changed("https://traces.invalid", "traces.invalid"),
             "public_url must be",
@@ -42,26 +45,29 @@ async fn mistakes_are_named_without_secrets() {
             changed(ISSUER, "https://login.invalid/.well-known/openid-configuration"),
             "without /.well-known/",
         ),
-        (changed(keys, "alb_keys_url = \"https://keys.invalid\""), "go together"),
+        (
+            changed(keys, "alb_keys_url = \"https://keys.invalid\""),
+            "must be set together",
+        ),
         (
             with("jwks_url = \"https://login.invalid/keys\""),
             "only one of jwks_url",
         ),
-        (with("jwks_token_file = 'KEYS'"), "needs jwks_url"),
-        (with("ca_file = 'KEYS'"), "has no certificates"),
+        (with("jwks_token_file = 'KEYS'"), "requires jwks_url"),
+        (with("ca_file = 'KEYS'"), "contains no PEM certificates"),
         (with("header = \"Authorization\""), "always read"),
-        (with("client_secret = \"s3cret\""), "needs client_id"),
+        (with("client_secret = \"s3cret\""), "requires client_id"),
         (
             with("client_id = \"vt\"\nclient_secret = \"s3cret\"\nclient_secret_file = \"a\""),
             "only one of client_secret",
         ),
         (with("client_id = \"vt\"\nsession = \"1y\""), "between 1s and 31d"),
-        (provider(ISSUER, "client_id = \"vt\"") + &good, "needs public_url"),
+        (provider(ISSUER, "client_id = \"vt\"") + &good, "requires public_url"),
         (with("secret = \"s3cret\""), "line 7: unknown field"),
         (with(&provider(ISSUER, "")), "twice"),
         (
             with(&provider(ISSUER, "").replace("\"p\"", "\"q\"")),
-            "make one provider of them",
+            "merge them into one provider",
         ),
     ] {
         let error = World::of(&file).err().unwrap_or_else(|| panic!("taken: {file}"));

@@ -73,7 +73,7 @@ impl BucketDays {
     fn readable_predecessor(&mut self, folder: &str) -> Result<&mut Predecessor, String> {
         let predecessor = self.predecessors.get_mut(folder);
         let readable = predecessor.filter(|predecessor| !predecessor.is_writable());
-        readable.ok_or_else(|| format!("nothing is to be adopted from the folder {folder}"))
+        readable.ok_or_else(|| format!("there is nothing to adopt from the folder {folder}"))
     }
 
     fn predecessors_in(&mut self, step: Ownership) -> impl Iterator<Item = &mut Predecessor> {
@@ -86,7 +86,7 @@ impl BucketDays {
         self.rewrite_of(adoption.generation)?;
         // The merge has only seen the bucket: spans of the day that are still on the disks would be hidden by it.
         if *day >= self.moved_before {
-            return Err(format!("{} has not left the disks yet", Date(*day)));
+            return Err(format!("partition {} has not been moved to the bucket yet", Date(*day)));
         }
         let predecessor = self.readable_predecessor(folder)?;
         predecessor.adopted.insert(*day, adoption.version);
@@ -103,7 +103,7 @@ impl BucketDays {
     fn begin_sweep(&mut self, facts: &BucketFacts) -> Result<(), String> {
         let is_unlisted = |predecessor: &Predecessor| !predecessor.is_writable() && predecessor.listed.is_none();
         if self.predecessors.values().any(is_unlisted) || self.to_adopt(facts.first_day).next().is_some() {
-            return Err("partitions are still to be adopted".to_owned());
+            return Err("some partitions have not been adopted yet".to_owned());
         }
         for predecessor in self.predecessors_in(Ownership::Claimed) {
             predecessor.ownership = Ownership::Sweeping;

@@ -15,7 +15,7 @@ impl BucketDays {
         let mut due = self.days_to_thin(&facts.keeping, facts.today);
         match is_its_turn && day >= facts.first_day && due.any(|due| due == day) {
             true => Ok(()),
-            false => Err(format!("{} is not to be thinned now", Date(day))),
+            false => Err(format!("partition {} is not due for downsampling", Date(day))),
         }
     }
 
