@@ -67,7 +67,7 @@ impl Admission {
     /// Waits for a slot.
     pub(crate) async fn slot(&self) -> Result<Slot, InsertError> {
         let permit = self
-            .wait(&self.slots, 1, "too many requests at work (--maxConcurrentInserts)")
+            .wait(&self.slots, 1, "too many concurrent requests (--maxConcurrentInserts)")
             .await?;
         self.gauges.requests.increment(1);
         Ok(Slot {
@@ -104,7 +104,7 @@ impl Admission {
     }
 }
 
-const TOO_MANY_BYTES: &str = "too many bytes of requests in memory (--insert.maxInflightBytes)";
+const TOO_MANY_BYTES: &str = "in-flight requests use too much memory (--insert.maxInflightBytes)";
 
 impl Reservation {
     /// Raises the reservation to `bytes`, waiting for others to finish where it must.

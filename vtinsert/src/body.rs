@@ -62,7 +62,7 @@ where
     let mut first = Bytes::new();
     let mut whole = BytesMut::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| InsertError::BadRequest(format!("cannot read the body: {error}")))?;
+        let frame = frame.map_err(|error| InsertError::BadRequest(format!("cannot read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         let len = first.len() + whole.len() + data.len();
         if len > limit {

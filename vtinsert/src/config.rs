@@ -13,14 +13,14 @@ pub struct InsertConfig {
     /// Maximum size of an OTLP request, both as received and after decompression
     #[arg(long = "opentelemetry.traces.maxRequestSize", default_value_t = MAX_REQUEST_SIZE, value_name = "SIZE")]
     pub insert_max_request_size: ByteSize,
-    /// Maximum number of insert requests that are processed at the same time. Further ones wait
+    /// Maximum number of insert requests that are processed concurrently. Further requests are queued
     #[arg(long = "maxConcurrentInserts", default_value_t = MAX_CONCURRENT, value_name = "N")]
     pub insert_max_concurrent: u32,
-    /// How long an insert request may wait for its turn or for free memory. After that, it is refused with status 429
+    /// How long an insert request may wait in the queue or for free memory. After that, it is rejected with status 429
     #[arg(long = "insert.maxQueueDuration", default_value_t = MAX_QUEUE_DURATION, value_name = "PERIOD")]
     pub insert_max_queue_duration: Period,
-    /// Memory for the bodies of all insert requests in progress, compressed and decompressed. One request of the
-    /// largest allowed size always fits
+    /// Memory limit for the bodies of all insert requests in progress, compressed and decompressed. One request of the
+    /// maximum size always fits
     #[arg(long = "insert.maxInflightBytes", default_value_t = MAX_INFLIGHT_BYTES, value_name = "SIZE")]
     pub insert_max_inflight_bytes: ByteSize,
     /// How long a client may take to send the body of an insert request. 0: no limit
@@ -41,8 +41,9 @@ pub struct InsertConfig {
     /// Maximum length of an attribute's key in bytes. Spans with longer keys are rejected
     #[arg(long = "insert.maxKeyLength", default_value_t = MAX_KEY_LENGTH, value_name = "SIZE")]
     pub insert_max_key_length: ByteSize,
-    /// Web sites whose pages may send spans from browsers, such as https://shop.example. * stands for any part of a
-    /// name; * alone allows all sites. In vtsingle without --auth.config, they may also read spans. Default: none
+    /// Origins (CORS) whose web pages may send spans from browsers, such as https://shop.example. * matches any part of
+    /// a name; * alone allows all origins. In vtsingle without --auth.config, these origins may also read spans.
+    /// Default: none
     #[arg(long = "http.corsOrigins", value_delimiter = ',', value_name = "SITES")]
     pub http_cors_origins: Vec<Site>,
 }

@@ -112,13 +112,13 @@ impl Delivery {
             Format::LogsProtobuf | Format::LogsJson => return self.read_logs(plain, validator),
             Format::Protobuf if plain.starts_with(b"{") => {
                 return Err(bad_request(
-                    "an OTLP trace request in protobuf",
-                    &"it is JSON, whose content type is application/json",
+                    "an OTLP protobuf trace request",
+                    &"the body is JSON: send it with the content type application/json",
                 ));
             }
             Format::Protobuf => (plain, LeftOut::default(), Rejections::default()),
             Format::Json => {
-                let converted = self.convert(&plain, "an OTLP trace request in JSON")?;
+                let converted = self.convert(&plain, "an OTLP JSON trace request")?;
                 (Bytes::from(converted.otlp), converted.left_out, Rejections::default())
             }
             Format::Other(translator) => {
@@ -142,7 +142,7 @@ impl Delivery {
     fn read_logs(&mut self, plain: Bytes, validator: &Validator) -> Result<(Validated, Report), InsertError> {
         let (message, left_out) = match self.format {
             Format::LogsJson if !plain.is_empty() => {
-                let converted = self.convert(&plain, "an OTLP logs request in JSON")?;
+                let converted = self.convert(&plain, "an OTLP JSON logs request")?;
                 (Bytes::from(converted.otlp), converted.left_out)
             }
             _ => (plain, LeftOut::default()),
@@ -150,7 +150,7 @@ impl Delivery {
         // A carrier is about as large as its record, and is copied once into its resource.
         self.memory.try_add(2 * message.len())?;
         let carriers = Carriers::of(&message, UnixNanos::now());
-        let carriers = carriers.map_err(|error| bad_request("an OTLP logs request in protobuf", &error))?;
+        let carriers = carriers.map_err(|error| bad_request("an OTLP protobuf logs request", &error))?;
         if !carriers.has_events() {
             return Err(InsertError::OtherLogs);
         }
@@ -206,7 +206,7 @@ fn mask(masks: &Masks, otlp: Bytes, limit: ByteSize, memory: &mut Reservation) -
 fn validate(validator: &Validator, message: Bytes, memory: &mut Reservation) -> Result<Validated, InsertError> {
     let judge = |message| {
         let validated = validator.validate(message);
-        validated.map_err(|error| bad_request("an OTLP trace request in protobuf", &error))
+        validated.map_err(|error| bad_request("an OTLP protobuf trace request", &error))
     };
     let validated = judge(message.clone())?;
     if !validated.has_old && !validated.rejections.has(Reason::NotUtf8) {
@@ -228,14 +228,14 @@ fn must_be_known(message: &[u8], left_out: &LeftOut) -> Result<(), InsertError> 
         None => return Ok(()),
     };
     Err(InsertError::BadRequest(format!(
-        "not an OTLP trace request in {format}: there are no spans in it; {found}"
+        "not an OTLP {format} trace request: it contains no spans; {found}"
     )))
 }
 
 fn report(validated: &Validated, mut left_out: LeftOut) -> Report {
     if validated.had_weights {
         left_out.note(&format!(
-            "the attribute {STANDS_FOR}, which only thinning gives: each span counts as one"
+            "the attribute {STANDS_FOR}, which is reserved for downsampling: each span counts as one"
         ));
     }
     let mut report = Report {

@@ -21,16 +21,17 @@ pub enum InsertError {
     #[error("the {what} is larger than {limit} (--opentelemetry.traces.maxRequestSize)")]
     TooLarge { what: &'static str, limit: ByteSize },
     /// The body did not arrive in time.
-    #[error("the body did not arrive within {0} (--insert.readTimeout)")]
+    #[error("the request body was not received within {0} (--insert.readTimeout)")]
     Slow(Period),
     /// The tenant stores as much as it may.
     #[error(
-        "this tenant has used up its quota (max_bytes={0}): no spans are taken until old ones expire or the quota is raised"
+        "this tenant has reached its quota (max_bytes={0}): spans are rejected until old ones expire or the quota is raised"
     )]
     OverQuota(ByteSize),
     /// Logs, and no `gen_ai.*` event among them. SDKs send them unasked, so this is no loss that anybody is told of.
     #[error(
-        "vt stores traces only: set OTEL_LOGS_EXPORTER=none, or send logs elsewhere. Of logs, it takes only gen_ai.* events"
+        "vt stores traces only: set OTEL_LOGS_EXPORTER=none, or send logs elsewhere. The only log records that it \
+         accepts are gen_ai.* events"
     )]
     OtherLogs,
     /// The request is good and was not written.

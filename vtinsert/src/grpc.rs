@@ -122,7 +122,7 @@ impl Inner {
             return refused.answer(spoken).map(Body::new);
         }
         if request.uri().path() != C::PATH {
-            return Status::unimplemented(format!("unknown method: only {} is known", C::PATH)).into_http();
+            return Status::unimplemented(format!("unknown method: only {} is supported", C::PATH)).into_http();
         }
         let started = Instant::now();
         self.counts.request();
@@ -182,7 +182,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 
 /// The single message of a unary call, and whether it is compressed.
 fn message(mut frame: Bytes) -> Result<(bool, Bytes), InsertError> {
-    let bad = |what: String| InsertError::BadRequest(format!("bad gRPC frame: {what}"));
+    let bad = |what: String| InsertError::BadRequest(format!("invalid gRPC frame: {what}"));
     let (flag, len) = match frame.first_chunk::<PREFIX>() {
         Some([flag, len @ ..]) => (*flag, u32::from_be_bytes(*len)),
         None => return Err(bad(format!("{} bytes instead of a message", frame.len()))),

@@ -64,7 +64,7 @@ impl Intake {
     pub(crate) fn of_dropped_days(&self) -> Option<String> {
         let own = self.own.as_ref().filter(|own| own.is_cut_by_quota())?;
         Some(format!(
-            "this tenant has reached its quota (max_bytes={}), and its oldest days make room: spans from {} on are kept",
+            "this tenant has reached its quota (max_bytes={}), so its oldest partitions are deleted: spans from {} on are kept",
             ByteSize::new(own.policy.max_bytes?),
             Date(own.first_day)
         ))
@@ -75,13 +75,13 @@ impl Intake {
         if self.is_cut_by_closing {
             let first = Date(self.starts.start.day());
             return Some(format!(
-                "days before {first} are closed for keep rules or a bucket, and take no more spans; `vtctl reopen` makes those \
-                 writable again that are neither downsampled nor in the bucket"
+                "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
+                 makes them writable again unless they are downsampled or in the bucket"
             ));
         }
         self.of_dropped_days().or_else(|| {
             Some(format!(
-                "this tenant has a retention of its own, {}d: spans from {} on are kept",
+                "this tenant has its own retention of {}d: spans from {} on are kept",
                 self.own.as_ref()?.policy.retention_days?,
                 Date(self.starts.start.day())
             ))

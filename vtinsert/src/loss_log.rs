@@ -20,7 +20,7 @@ impl LossLog {
         let reasons: Vec<_> = report.rejections.iter().map(|(_, reason, _)| reason.label()).collect();
         if self.0.is_due((sender.map(|sender| sender.ip()), service, reasons)) {
             let (sender, rejected) = (ShownPeer(sender), report.rejections.total());
-            tracing::warn!(%sender, service, rejected, reason = %report, "spans not stored as they were sent");
+            tracing::warn!(%sender, service, rejected, reason = %report, "spans were rejected or stored with changes");
         }
     }
 
@@ -30,7 +30,7 @@ impl LossLog {
             .0
             .is_due((sender.map(|sender| sender.ip()), path, discriminant(error)))
         {
-            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request refused, its spans are lost");
+            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request rejected, its spans are lost");
         }
     }
 
@@ -38,14 +38,14 @@ impl LossLog {
     pub(crate) fn misdirected(&self, sender: Option<SocketAddr>, path: &str, reason: &dyn Display) {
         // Who tries many paths is named once.
         if self.0.is_due((sender.map(|sender| sender.ip()), "path")) {
-            tracing::warn!(sender = %ShownPeer(sender), path, %reason, "request refused, its spans are lost");
+            tracing::warn!(sender = %ShownPeer(sender), path, %reason, "request rejected, its spans are lost");
         }
     }
 
     /// A request has to come again. Some senders do not do that.
     pub(crate) fn postponed(&self, sender: Option<SocketAddr>, path: &str, error: &InsertError) {
         if self.0.is_due((sender.map(|sender| sender.ip()), path, "again")) {
-            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request refused for now, it has to be sent again");
+            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request rejected temporarily, the client must retry");
         }
     }
 }

@@ -15,13 +15,13 @@ use std::path::{Path, PathBuf};
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Masking")]
 pub struct MaskConfig {
-    /// TOML file with rules that mask, hash or drop secrets and personal data before spans are stored. The line
-    /// builtin = "all" masks card numbers, mail addresses, bearer tokens, private keys and passwords in URLs. The file is
-    /// read again when it changes
+    /// TOML file with rules that mask, hash or drop secrets and personal data before spans are stored. The line builtin
+    /// = "all" masks card numbers, email addresses, bearer tokens, private keys and passwords in URLs. The file is
+    /// reloaded when it changes
     #[arg(long = "mask.config", value_name = "FILE")]
     pub mask_config: Option<PathBuf>,
-    /// File with the secret key of rules that hash: a text of at least 16 characters, the same on all insert nodes. The
-    /// file is read again when it changes
+    /// File with the secret key for hashing rules: a string of at least 16 characters, the same on all insert nodes.
+    /// The file is reloaded when it changes
     #[arg(long = "mask.hashKeyFile", value_name = "FILE")]
     pub mask_hash_key_file: Option<PathBuf>,
 }
@@ -37,13 +37,13 @@ impl MaskConfig {
             (None, None) => return Ok(None),
             (None, Some(_)) => {
                 return Err(io::Error::other(
-                    "--mask.hashKeyFile masks nothing without --mask.config",
+                    "--mask.hashKeyFile has no effect without --mask.config",
                 ));
             }
         };
         describe_counter!(
             "vt_masked_total",
-            "Values and parts of texts in stored spans that a rule of --mask.config has masked, hashed or dropped"
+            "Values and substrings in stored spans that a rule of --mask.config has masked, hashed or dropped"
         );
         let files = [file.clone()].into_iter().chain(key.clone()).collect();
         let masks = Reloaded::watch("masks", files, move || Masks::read(&file, key.as_deref()));

@@ -85,7 +85,7 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "vt_genai_events_rejected_total",
-        "such events that name no span or break a limit"
+        "gen_ai.* events rejected because they refer to no span or exceed a limit"
     );
     count_events(0, 0);
     describe_counter!("vt_rows_ingested_total", "spans stored and acknowledged");
@@ -96,12 +96,12 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "vt_rows_dropped_total",
-        "spans rejected, told to the client as partial success"
+        "spans rejected and reported to the client as partial success"
     );
-    describe_gauge!("vt_concurrent_insert_current", "insert requests at work");
+    describe_gauge!("vt_concurrent_insert_current", "insert requests in progress");
     describe_gauge!(
         "vt_concurrent_insert_capacity",
-        "insert requests that may be at work at a time"
+        "maximum number of concurrent insert requests"
     );
     describe_gauge!(
         "vt_insert_bytes_in_flight",
@@ -114,13 +114,13 @@ pub(crate) fn describe() {
     );
     describe_counter!(
         "vt_concurrent_insert_limit_timeout_total",
-        "insert requests refused after waiting for a limit"
+        "insert requests rejected after waiting for a limit"
     );
 }
 
 /// Counts a request that was refused for its tenant's quota of stored bytes. Only tenants that an operator has named have one.
 pub(crate) fn over_quota(tenant: common::ids::TenantId) {
     const NAME: &str = "vt_tenant_limit_reached_total";
-    metrics::describe_counter!(NAME, "requests refused because a tenant has used up a limit of its own");
+    metrics::describe_counter!(NAME, "requests rejected because a tenant reached one of its limits");
     metrics::counter!(NAME, "tenant" => tenant.to_string(), "limit" => "stored bytes").increment(1);
 }

@@ -19,33 +19,32 @@ use tokio::net::UdpSocket;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Jaeger and Zipkin")]
 pub struct OtherProtocolsConfig {
-    /// Address of the receiver for Jaeger's spans over gRPC, such as :14250. It also tells SDKs how much to sample. Default:
-    /// none
+    /// Address of the Jaeger gRPC receiver, such as :14250. It also serves sampling strategies to SDKs. Default: none
     #[arg(long = "jaeger.grpcListenAddr", default_value = "", value_name = "ADDR")]
     pub jaeger_grpc: ListenAddr,
-    /// Address of the receiver for Jaeger's spans in Thrift over HTTP, such as :14268. Default: none
+    /// Address of the Jaeger Thrift over HTTP receiver, such as :14268. Default: none
     #[arg(long = "jaeger.httpListenAddr", default_value = "", value_name = "ADDR")]
     pub jaeger_http: ListenAddr,
-    /// UDP address of the receiver for spans in compact Thrift, which old Jaeger clients send to an agent, such as :6831.
-    /// Senders cannot give credentials, and learn of no error. Default: none
+    /// UDP address of the Jaeger compact Thrift receiver (the agent protocol of old Jaeger clients), such as :6831.
+    /// Clients cannot send credentials and are not told of errors. Default: none
     #[arg(long = "jaeger.compactListenAddr", default_value = "", value_name = "ADDR")]
     pub jaeger_compact: ListenAddr,
-    /// UDP address of the receiver for spans in binary Thrift, such as :6832. As for compact Thrift, senders cannot give
-    /// credentials, and learn of no error. Default: none
+    /// UDP address of the Jaeger binary Thrift receiver, such as :6832. Clients cannot send credentials and are not
+    /// told of errors. Default: none
     #[arg(long = "jaeger.binaryListenAddr", default_value = "", value_name = "ADDR")]
     pub jaeger_binary: ListenAddr,
-    /// Address of the receiver for Zipkin's spans, versions 1 and 2, over HTTP and gRPC, such as :9411. Default: none
+    /// Address of the Zipkin receiver (v1 and v2, over HTTP and gRPC), such as :9411. Default: none
     #[arg(long = "zipkin.listenAddr", default_value = "", value_name = "ADDR")]
     pub zipkin: ListenAddr,
-    /// Address of the HTTP server that tells SDKs with the sampler jaeger_remote how much to sample, such as :5778. Default:
-    /// none
+    /// Address of the HTTP server that serves sampling strategies to SDKs that use the jaeger_remote sampler, such as
+    /// :5778. Default: none
     #[arg(long = "sampling.listenAddr", default_value = "", value_name = "ADDR")]
     pub sampling: ListenAddr,
-    /// JSON file with sampling strategies in Jaeger's form. The file is read again when it changes. Without it, SDKs are told
-    /// to sample one trace in a thousand, as by Jaeger
+    /// JSON file with sampling strategies in Jaeger's format. The file is reloaded when it changes. Without it, SDKs
+    /// are told to sample one trace in a thousand, as in Jaeger
     #[arg(long = "sampling.strategiesFile", value_name = "PATH")]
     pub sampling_strategies: Option<PathBuf>,
-    /// File in which the probabilities of adaptive strategies are kept across restarts. Without it, they begin anew
+    /// File that stores the probabilities of adaptive sampling across restarts. Without it, a restart resets them
     #[arg(long = "sampling.probabilitiesFile", value_name = "PATH")]
     pub sampling_probabilities: Option<PathBuf>,
 }

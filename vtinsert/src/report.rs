@@ -55,7 +55,7 @@ impl Report {
             0 => Ok(()),
             _ => write!(
                 f,
-                "{separator}{others} of the log records: only gen_ai.* events are taken"
+                "{separator}{others} of the log records: only gen_ai.* events are accepted"
             ),
         }
     }

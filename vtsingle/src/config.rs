@@ -16,11 +16,11 @@ use vtstorage::node::snapshots::SnapshotConfig;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct SingleConfig {
-    /// Address of the HTTP server that receives spans and answers queries. With only a port, as in :10428, the server
+    /// Address of the HTTP server that receives spans and serves queries. With only a port, as in :10428, the server
     /// listens on all interfaces
     #[arg(long = "httpListenAddr", default_value = ":10428", value_name = "ADDR")]
     pub http_listen_addr: ListenAddr,
-    /// Address of the receiver for OTLP/gRPC. Empty: no such receiver
+    /// Address of the OTLP/gRPC receiver. An empty value disables it
     #[arg(
         long = "otlpGRPCListenAddr",
         default_value = ":4317",
@@ -58,7 +58,7 @@ pub struct SingleConfig {
 pub fn command() -> Command {
     Command::new("vtsingle")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Trace backend in one process: takes spans, keeps them on disk, answers queries")
+        .about("The vt distributed tracing backend in a single process: receives spans, stores them on disk and serves queries")
 }
 
 #[cfg(test)]

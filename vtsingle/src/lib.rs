@@ -38,8 +38,8 @@ pub enum RunError {
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
     #[error(
-        "--storageDataPath={0} holds the spans of a storage node, which belongs to {1}: start vtstorage on it. For vtsingle use \
-         an empty directory"
+        "--storageDataPath={0} holds the data of a storage node that belongs to {1}: start vtstorage on it, or give \
+         vtsingle an empty directory"
     )]
     Directory(String, String),
 }

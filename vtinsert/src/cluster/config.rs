@@ -9,21 +9,21 @@ pub struct ReplicationConfig {
     /// How long the cluster may take to store a request. After that, the client is told to retry
     #[arg(long = "write.timeout", default_value_t = TIMEOUT, value_name = "PERIOD")]
     pub write_timeout: Period,
-    /// How long a storage node may take to store spans. After that, the request goes on without it, and the node is
-    /// marked as out of sync
+    /// How long a storage node may take to store spans. After that, the request continues without it, and the node is
+    /// marked as stale
     #[arg(long = "write.replicaTimeout", default_value_t = REPLICA_TIMEOUT, value_name = "PERIOD")]
     pub write_replica_timeout: Period,
-    /// Number of copies that must be stored before a request is acknowledged, while fewer storage nodes are in sync
-    /// than --replicationFactor asks for
+    /// Minimum number of replicas that must store a request before it is acknowledged. Applies while fewer storage
+    /// nodes are in sync than --replicationFactor requires
     #[arg(long = "write.minCopies", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), value_name = "N")]
     pub write_min_copies: u8,
-    /// How long the spans of a request wait for those of other requests, to be sent to the same storage nodes together
+    /// How long the spans of a request wait to be batched with other requests' spans for the same storage nodes
     #[arg(long = "insert.coalesceDuration", default_value_t = COALESCE_DURATION, value_name = "PERIOD")]
     pub insert_coalesce_duration: Period,
-    /// Spans for the same storage nodes are sent as soon as this many bytes have been collected, before compression
+    /// A batch of spans for the same storage nodes is sent as soon as it reaches this size, before compression
     #[arg(long = "insert.coalesceBytes", default_value_t = COALESCE_BYTES, value_name = "SIZE")]
     pub insert_coalesce_bytes: ByteSize,
-    /// Maximum number of compressed bytes that are on their way to one storage node. Further spans wait
+    /// Maximum number of compressed bytes in flight to one storage node. Further spans wait
     #[arg(long = "insert.maxInflightBytesPerNode", default_value_t = INFLIGHT_BYTES, value_name = "SIZE")]
     pub insert_max_inflight_bytes_per_node: ByteSize,
 }

@@ -216,7 +216,7 @@ impl Marks {
                 .member(target)
                 .map_or_else(|| target.to_string(), |member| member.addr.clone());
             return Err(WriteError::Unavailable(format!(
-                "the only storage node does not answer: {addr}"
+                "the only storage node is not responding: {addr}"
             )));
         }
         others.sort_by_key(|member| (!self.peers.is_up(member.id), !member.in_sync()));
@@ -227,12 +227,12 @@ impl Marks {
             match tokio::time::timeout(ATTEMPT, node.mark(target)).await {
                 Ok(Ok(generation)) => {
                     self.peers.marked();
-                    tracing::warn!(node = %target, generation, "marked a storage node as out of sync: it missed a write");
+                    tracing::warn!(node = %target, generation, "marked a storage node as stale: it missed a write");
                     self.view.refresh(state.version);
                     return Ok(Some(generation));
                 }
                 Ok(Err(error)) => {
-                    tracing::debug!(node = %member.id, %target, %error, "cannot mark a storage node as out of sync");
+                    tracing::debug!(node = %member.id, %target, %error, "cannot mark a storage node as stale");
                     // What the connection says of a node that is down is no reason of the cluster's.
                     if let WriteError::Unavailable(why) = error
                         && !node.has_ended().await
@@ -241,7 +241,7 @@ impl Marks {
                     }
                 }
                 Err(_) => {
-                    tracing::debug!(node = %member.id, %target, "marking a storage node as out of sync took too long")
+                    tracing::debug!(node = %member.id, %target, "timed out marking a storage node as stale")
                 }
             }
         }
@@ -285,7 +285,7 @@ fn remember(entry: &Target, generation: u64) -> CommittedMark {
 }
 
 pub(super) fn no_state() -> WriteError {
-    WriteError::Unavailable("no storage node has told the state of the cluster yet".into())
+    WriteError::Unavailable("the cluster state has not been received from any storage node yet".into())
 }
 
 fn not_a_member(node: NodeId) -> WriteError {

@@ -52,48 +52,45 @@ impl WriteMetrics {
 }
 
 fn describe() {
-    describe_counter!(
-        "vt_insert_node_messages_total",
-        "messages with spans stored by a storage node"
-    );
+    describe_counter!("vt_insert_node_messages_total", "span batches stored by a storage node");
     describe_counter!(
         "vt_insert_node_bytes_total",
         Unit::Bytes,
-        "compressed spans stored by a storage node"
+        "compressed bytes of spans stored by a storage node"
     );
     describe_counter!(
         "vt_insert_node_errors_total",
-        "messages with spans that a storage node did not store"
+        "span batches that a storage node failed to store"
     );
     describe_gauge!(
         "vt_insert_node_in_flight_bytes",
         Unit::Bytes,
-        "compressed spans under way to a storage node"
+        "compressed bytes of spans in flight to a storage node"
     );
     describe_gauge!(
         "vt_insert_node_up",
-        "1 while a storage node answers, 0 while it is only probed"
+        "1 while a storage node responds, 0 while it is considered down and only probed"
     );
     describe_counter!(
         "vt_insert_hint_bytes_total",
         Unit::Bytes,
-        "compressed hints kept by a storage node"
+        "compressed bytes of hints stored by a storage node"
     );
     describe_counter!(
         "vt_insert_relayed_messages_total",
-        "messages for a storage node that others passed on, because this process does not reach it"
+        "span batches for a storage node that other nodes relayed, because this process cannot reach it"
     );
     describe_counter!(
         "vt_insert_hinted_requests_total",
-        "requests acknowledged with a hint for a node that was away"
+        "requests acknowledged with a hint for a node that was down"
     );
     describe_counter!(
         "vt_insert_under_replicated_requests_total",
-        "requests acknowledged with fewer copies than the replication factor, because too few nodes were in sync"
+        "requests acknowledged with fewer replicas than the replication factor, because too few nodes were in sync"
     );
     describe_counter!(
         "vt_insert_stale_epoch_requests_total",
-        "requests placed anew because their epoch was closed"
+        "requests routed again because their epoch had ended"
     );
-    describe_counter!("vt_insert_marks_total", "out-of-sync marks asked for");
+    describe_counter!("vt_insert_marks_total", "requests to mark a storage node as stale");
 }

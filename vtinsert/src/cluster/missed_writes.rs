@@ -77,7 +77,7 @@ impl ReplicatedSink {
 /// counted as a failure, one after the other would be marked, until nobody answered reads.
 fn too_late() -> WriteError {
     WriteError::Unavailable(
-        "the placement of spans has changed, and the former one takes no writes any more".to_owned(),
+        "the placement of spans has changed, and the previous placement no longer accepts writes".to_owned(),
     )
 }
 
@@ -162,7 +162,7 @@ impl MissedBatch<'_> {
         match lost {
             None => Ok(()),
             Some(node) => Err(WriteError::Unavailable(format!(
-                "node {node} is no longer a member of the cluster, and no other has its spans"
+                "node {node} is no longer a member of the cluster, and no other node has its spans"
             ))),
         }
     }
@@ -258,8 +258,8 @@ impl MissedBatch<'_> {
         if unmarked.is_empty() {
             let silent = self.sink.peers.who_is_silent();
             return Err(WriteError::Unavailable(format!(
-                "too few storage nodes are left to keep {required} copies: {}",
-                silent.as_deref().unwrap_or("some do not take hints")
+                "too few storage nodes are available to store {required} replicas: {}",
+                silent.as_deref().unwrap_or("some nodes do not accept hints")
             )));
         }
         for node in unmarked {

@@ -95,7 +95,7 @@ impl Peers {
             .filter_map(|(id, _)| self.member(*id, |member| Some(member.addr.clone())))
             .collect();
         silent.sort_unstable();
-        (!silent.is_empty()).then(|| format!("no answer from storage nodes {}", silent.join(", ")))
+        (!silent.is_empty()).then(|| format!("no response from storage nodes {}", silent.join(", ")))
     }
 
     pub(super) fn marked(&self) {
@@ -240,7 +240,7 @@ impl Peers {
         match &outcome {
             Ok(Ok(())) => peer.metrics.hints.increment(size as u64),
             // The mark may be the reason as well as the node.
-            Ok(Err(error)) => tracing::debug!(node = %id, %target, generation, %error, "hint refused"),
+            Ok(Err(error)) => tracing::debug!(node = %id, %target, generation, %error, "hint rejected"),
             Err(_) => {
                 peer.refused(id, &too_slow(id, self.timeout), self.lifted(id));
             }
@@ -260,7 +260,7 @@ impl Peers {
             Ok(Ok(permit)) => Ok(UnderWay::new(peer.clone(), permit)),
             // A node that answers is only slow, and clients shall slow down. One that does not is to be marked, and holds up nobody.
             _ if peer.health.lock().is_up() => Err(WriteError::Overloaded {
-                reason: format!("too much is under way to node {id} (--insert.maxInflightBytesPerNode)"),
+                reason: format!("too much data is in flight to node {id} (--insert.maxInflightBytesPerNode)"),
                 retry_after: RETRY_AFTER,
             }),
             _ => Err(bypassed(id)),
@@ -280,7 +280,7 @@ impl Peers {
     fn node(&self, id: NodeId) -> Result<Arc<dyn StorageNode>, WriteError> {
         self.view
             .node(id)
-            .ok_or_else(|| WriteError::Unavailable(format!("node {id} is not known")))
+            .ok_or_else(|| WriteError::Unavailable(format!("unknown node {id}")))
     }
 
     fn peer(&self, id: NodeId) -> Arc<Peer> {
@@ -330,7 +330,7 @@ impl Peer {
                 node = %id,
                 addr = self.addr,
                 why,
-                "this process does not reach a storage node that the others reach: they pass its spans on until the network is mended"
+                "cannot reach a storage node that other storage nodes can reach: they relay its spans until the network recovers"
             );
         }
     }
@@ -351,7 +351,12 @@ impl Peer {
             self.metrics.up.set(1.0);
         } else {
             if health.is_up() {
-                tracing::warn!(node = %id, addr = self.addr, %error, "a storage node fails writes: it gets none until it answers again");
+                tracing::warn!(
+                    node = %id,
+                    addr = self.addr,
+                    %error,
+                    "writes to a storage node are failing: it is skipped until it responds again"
+                );
             }
             health.failed(Instant::now(), lifted);
             self.metrics.up.set(0.0);
@@ -397,11 +402,11 @@ fn full() -> WriteError {
 }
 
 fn bypassed(node: NodeId) -> WriteError {
-    WriteError::Unavailable(format!("node {node} does not answer"))
+    WriteError::Unavailable(format!("node {node} is not responding"))
 }
 
 fn too_slow(node: NodeId, limit: Duration) -> WriteError {
     WriteError::Unavailable(format!(
-        "node {node} did not store within {limit:?} (--write.replicaTimeout)"
+        "node {node} did not store the spans within {limit:?} (--write.replicaTimeout)"
     ))
 }

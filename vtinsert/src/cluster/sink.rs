@@ -239,7 +239,7 @@ impl SpanSink for ReplicatedSink {
                 return Ok(());
             }
             if Instant::now() >= end {
-                let why = "gen_ai.* events are taken once all storage nodes are upgraded to this release";
+                let why = "gen_ai.* events are accepted only after all storage nodes are upgraded to this release";
                 return Err(WriteError::Unavailable(why.into()));
             }
             self.view.refresh(state.version);

@@ -35,7 +35,7 @@ impl SpanCall for PostSpans {
     const SERVICE: &'static str = "jaeger.api_v2.CollectorService";
     const PATH: &'static str = "/jaeger.api_v2.CollectorService/PostSpans";
     const KIND: &'static str = "jaeger_grpc";
-    const EXPECTED: &'static str = "expected a call of Jaeger's collector with the content type application/grpc";
+    const EXPECTED: &'static str = "expected a Jaeger collector request with the content type application/grpc";
 
     fn format() -> Format {
         Format::Other(&protobuf::PROTOBUF)

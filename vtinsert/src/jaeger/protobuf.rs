@@ -7,7 +7,7 @@ use common::otlp::decode::span_id;
 use common::otlp::wire::WireError;
 
 pub(super) const PROTOBUF: Translator = Translator {
-    name: "a request of Jaeger in protobuf",
+    name: "a Jaeger protobuf request",
     translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
 };
 

@@ -7,7 +7,7 @@ use crate::translate::{RequestBuilder, Tag, TagValue, Translated, Translator, sp
 
 /// A batch that stands alone, as over HTTP.
 pub(super) const THRIFT: Translator = Translator {
-    name: "a batch of Jaeger in Thrift",
+    name: "a Jaeger Thrift batch",
     translate: |bytes, max_attributes| {
         let mut request = RequestBuilder::of_body(bytes.len());
         batch(Reader::new(bytes, Form::Binary), max_attributes, &mut request).map_err(|error| error.to_string())?;
@@ -17,13 +17,13 @@ pub(super) const THRIFT: Translator = Translator {
 
 /// A call of agents in the compact form, as in packets of UDP.
 pub(super) const COMPACT_CALL: Translator = Translator {
-    name: "a call of a Jaeger agent in compact Thrift",
+    name: "a Jaeger agent call in compact Thrift",
     translate: |bytes, max_attributes| emit_batch(bytes, Form::Compact, max_attributes),
 };
 
 /// The same in the binary form.
 pub(super) const BINARY_CALL: Translator = Translator {
-    name: "a call of a Jaeger agent in binary Thrift",
+    name: "a Jaeger agent call in binary Thrift",
     translate: |bytes, max_attributes| emit_batch(bytes, Form::Binary, max_attributes),
 };
 
@@ -54,7 +54,7 @@ fn batch(reader: Reader<'_>, max_attributes: usize, request: &mut RequestBuilder
     for item in spans.into_iter().flatten() {
         match item? {
             Value::Struct(reader) => span(reader, max_attributes)?.add_to(&process, request),
-            _ => request.leave_out(Reason::Unreadable, &"a span that is no struct"),
+            _ => request.leave_out(Reason::Unreadable, &"a span is not a Thrift struct"),
         }
     }
     Ok(())

@@ -88,7 +88,7 @@ impl Agent {
         if tokio::time::timeout(LONGEST_END, rest).await.is_err() {
             tracing::warn!(
                 path = agent.path,
-                "packets of Jaeger clients are lost: they came until the end"
+                "dropped packets from Jaeger clients: they were still arriving at shutdown"
             );
         }
     }
@@ -138,7 +138,7 @@ impl Agent {
 }
 
 async fn wait_after(error: &io::Error) {
-    tracing::warn!(%error, "cannot receive a packet of a Jaeger client");
+    tracing::warn!(%error, "cannot receive a packet from a Jaeger client");
     tokio::time::sleep(PAUSE).await;
 }
 

@@ -62,9 +62,9 @@ pub struct InsertNodeConfig {
 
 /// The program without its flags.
 pub fn command() -> Command {
-    Command::new("vtinsert")
-        .version(env!("CARGO_PKG_VERSION"))
-        .about("Insert node of a trace backend: takes OTLP and writes it to the storage nodes, with replicas")
+    Command::new("vtinsert").version(env!("CARGO_PKG_VERSION")).about(
+        "Insert node of the vt distributed tracing backend: receives spans and replicates them to the storage nodes",
+    )
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ impl SpanCall for Export {
     const PATH: &'static str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
     const KIND: &'static str = "opentelemetry_traces_otlpgrpc";
     const EXPECTED: &'static str =
-        "expected a call with the content type application/grpc; over HTTP, spans are taken at /v1/traces";
+        "expected a request with the content type application/grpc; over HTTP, send spans to /v1/traces";
 
     fn format() -> Format {
         Format::Protobuf
@@ -39,7 +39,7 @@ impl SpanCall for ExportLogs {
     const PATH: &'static str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
     const KIND: &'static str = "opentelemetry_logs_otlpgrpc";
     const EXPECTED: &'static str =
-        "expected a call with the content type application/grpc; over HTTP, gen_ai.* events are taken at /v1/logs";
+        "expected a request with the content type application/grpc; over HTTP, send gen_ai.* events to /v1/logs";
 
     fn format() -> Format {
         Format::LogsProtobuf

@@ -158,7 +158,7 @@ impl Endpoint {
             _ => &self.json,
         };
         if names_other_tenant(head.uri.path(), &head.headers) {
-            let why = "the headers AccountID and ProjectID name the tenant, not the path";
+            let why = "set the tenant with the headers AccountID and ProjectID, not in the path";
             return Err(InsertError::BadRequest(why.to_owned()));
         }
         self.receiver.take(format, head, body, counts).await
@@ -175,7 +175,7 @@ fn not_post(request: &Request, spoken: Spoken) -> Response<Body> {
     let (method, path) = (request.method(), request.uri().path());
     // By this a browser asks for a page of another site.
     let hint = match *method == Method::OPTIONS && request.headers().contains_key(ORIGIN) {
-        true => ": pages may send spans if --http.corsOrigins names their site",
+        true => ": to accept spans from a web page, add its origin to --http.corsOrigins",
         false => "",
     };
     let message = format!("method {method} is not allowed for {path}{hint}");

@@ -51,15 +51,15 @@ impl Options {
             ("min_sampling_probability", self.min_sampling_probability),
         ] {
             if !(probability > 0.0 && probability <= 1.0) {
-                return Err(format!("{name} is above 0 and at most 1, not {probability}"));
+                return Err(format!("{name} must be above 0 and at most 1, got {probability}"));
             }
         }
         if !(0.0..=1e9).contains(&self.min_samples_per_second) {
             let found = self.min_samples_per_second;
-            return Err(format!("min_samples_per_second is not below 0, as {found} is"));
+            return Err(format!("min_samples_per_second must not be negative, got {found}"));
         }
         if self.calculation_interval < Period::from_secs(1) {
-            return Err("calculation_interval is a second at least".to_owned());
+            return Err("calculation_interval must be at least one second".to_owned());
         }
         Ok(())
     }

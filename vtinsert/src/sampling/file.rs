@@ -174,7 +174,7 @@ impl Strategies {
     fn parse(text: &str) -> Result<Self, String> {
         let file: File = serde_json::from_str(text).map_err(|error| json_error(text, &error))?;
         for key in file.unknown_keys() {
-            tracing::warn!("sampling: {key} means nothing here and is ignored");
+            tracing::warn!("sampling: {key} is not supported and is ignored");
         }
         for what in file.without_param() {
             tracing::warn!("sampling: {what} has no param, which counts as 0: none of its traces are sampled");
@@ -328,7 +328,9 @@ impl OperationStrategy {
                 advice.targets.insert(self.operation.clone(), target);
             }
             Kind::RateLimiting => {
-                tracing::warn!("sampling: {what}: an operation can only have a probability, its rate limit is ignored");
+                tracing::warn!(
+                    "sampling: {what}: an operation supports only a probability, so its rate limit is ignored"
+                );
             }
         }
         Ok(())
@@ -340,14 +342,16 @@ fn target(param: Option<f64>, what: &str, adaptive: &Options) -> Result<f64, Str
     let target = param.unwrap_or(adaptive.target_samples_per_second);
     match target > 0.0 && target.is_finite() {
         true => Ok(target),
-        false => Err(format!("{what}: the target is above 0 traces per second, not {target}")),
+        false => Err(format!(
+            "{what}: the target must be above 0 traces per second, got {target}"
+        )),
     }
 }
 
 fn part(param: f64, what: &str) -> Result<Probabilistic, String> {
     match param {
         0.0..=1.0 => Ok(Probabilistic { sampling_rate: param }),
-        _ => Err(format!("{what}: a probability is between 0 and 1, not {param}")),
+        _ => Err(format!("{what}: the probability must be between 0 and 1, got {param}")),
     }
 }
 
@@ -355,7 +359,9 @@ fn part(param: f64, what: &str) -> Result<Probabilistic, String> {
 fn whole(param: f64, what: &str) -> Result<i32, String> {
     match param {
         0.0..=1e9 if param.fract() == 0.0 => Ok(param as i32),
-        _ => Err(format!("{what}: traces per second are a whole number, not {param}")),
+        _ => Err(format!(
+            "{what}: traces per second must be an integer from 0 to 1000000000, got {param}"
+        )),
     }
 }
 

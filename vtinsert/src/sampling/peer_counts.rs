@@ -104,8 +104,10 @@ impl Others {
                         }
                     }
                 }
-                Ok(Err(error)) => tracing::debug!(%error, "a storage node does not pass on how many traces came"),
-                Err(_) => tracing::debug!("a storage node is late with how many traces came to other insert nodes"),
+                Ok(Err(error)) => tracing::debug!(%error, "cannot exchange trace counts through a storage node"),
+                Err(_) => {
+                    tracing::debug!("timed out getting the trace counts of other insert nodes from a storage node")
+                }
             }
         }
         answered.then(|| newest.into_values().collect())

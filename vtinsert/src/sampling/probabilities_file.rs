@@ -13,7 +13,7 @@ pub(super) fn read(path: &Path) -> Vec<SavedProbability> {
     };
     let read = text.and_then(|text| Ok(serde_json::from_slice::<Vec<SavedProbability>>(&text)?));
     let mut kept = read.unwrap_or_else(|error| {
-        tracing::warn!(path = %path.display(), %error, "cannot read the probabilities of sampling, which begin anew");
+        tracing::warn!(path = %path.display(), %error, "cannot read the saved sampling probabilities: starting from the initial values");
         Vec::new()
     });
     kept.retain(|of| of.probability > 0.0 && of.probability <= 1.0);
@@ -29,7 +29,7 @@ pub(super) fn write(path: &Path, kept: &[SavedProbability]) {
         .and_then(|text| fs::write(&new, text))
         .and_then(|()| fs::rename(&new, path));
     if let Err(error) = written {
-        tracing::warn!(path = %path.display(), %error, "cannot keep the probabilities of sampling");
+        tracing::warn!(path = %path.display(), %error, "cannot save the sampling probabilities");
     }
 }
 

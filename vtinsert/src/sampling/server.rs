@@ -181,7 +181,8 @@ async fn told_by_others(others: &Others, own: &Report, length: Duration) -> Vec<
     sleep(length / 10).await;
     let Some(mut reports) = others.exchange(own).await else {
         tracing::warn!(
-            "no storage node says how many traces other insert nodes took: sampling goes by those of this node"
+            "cannot get the trace counts of other insert nodes from any storage node: adaptive sampling uses only \
+             this node's counts"
         );
         return Vec::new();
     };

@@ -13,12 +13,12 @@ pub(crate) use reader::{Form, List, Reader, Value};
 pub(crate) enum ThriftError {
     #[error("truncated Thrift message")]
     Truncated,
-    #[error("bad Thrift number")]
+    #[error("invalid Thrift number")]
     BadNumber,
     #[error("unknown Thrift type {0}")]
     BadType(u8),
     #[error("Thrift message nested too deeply")]
     TooDeep,
-    #[error("not the beginning of a Thrift call")]
+    #[error("invalid Thrift call header")]
     NoCall,
 }

@@ -16,7 +16,7 @@ const ALWAYS_FREE: usize = 1 << 20;
 /// What a resource and its scope take beside their own bytes.
 const GROUP_OVERHEAD: usize = 256;
 
-const TOO_LARGE: &str = "the spans before it take several times the memory of the request";
+const TOO_LARGE: &str = "the preceding spans already use several times the request's size in memory";
 
 /// Spans under the resources and scopes that they came with, each of which is written once. A span of one byte becomes one of
 /// fifty in OTLP, and a body of them compresses well: so memory is bounded by the size of the body.

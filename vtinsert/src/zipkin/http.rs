@@ -39,7 +39,7 @@ async fn take(State(endpoints): State<Arc<Endpoints>>, request: Request) -> Resp
         let answer = (
             StatusCode::METHOD_NOT_ALLOWED,
             [(ALLOW, "POST")],
-            "spans are sent with POST\n",
+            "send spans with POST\n",
         );
         return answer.into_response();
     }
@@ -54,7 +54,7 @@ fn translator(headers: &HeaderMap, is_v1: bool) -> Result<&'static Translator, I
     Ok(match (&*media_type(headers), is_v1) {
         ("application/x-thrift", true) => &v1_thrift::THRIFT,
         ("application/x-thrift", false) => {
-            let why = "Thrift is taken at /api/v1/spans: version 2 has JSON and protobuf";
+            let why = "send Thrift to /api/v1/spans: version 2 supports only JSON and protobuf";
             return Err(InsertError::BadRequest(why.to_owned()));
         }
         ("application/x-protobuf" | "application/protobuf", _) => &v2_protobuf::PROTOBUF,

@@ -37,7 +37,7 @@ impl SpanCall for ReportSpans {
     const SERVICE: &'static str = "zipkin.proto3.SpanService";
     const PATH: &'static str = "/zipkin.proto3.SpanService/Report";
     const KIND: &'static str = "zipkin_grpc";
-    const EXPECTED: &'static str = "expected a call of Zipkin's collector with the content type application/grpc";
+    const EXPECTED: &'static str = "expected a Zipkin collector request with the content type application/grpc";
 
     fn format() -> Format {
         Format::Other(&v2_protobuf::PROTOBUF)

@@ -13,7 +13,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 pub(super) const JSON: Translator = Translator {
-    name: "a list of Zipkin's spans of version 1 in JSON",
+    name: "a list of Zipkin v1 spans in JSON",
     translate: |bytes, _| json::translate(bytes, shared_ids, add),
 };
 

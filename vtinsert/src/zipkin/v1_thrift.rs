@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 pub(super) const THRIFT: Translator = Translator {
-    name: "a list of Zipkin's spans of version 1 in Thrift",
+    name: "a list of Zipkin v1 spans in Thrift",
     translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
 };
 
@@ -51,7 +51,7 @@ fn translate(bytes: &[u8], max_attributes: usize) -> Result<Translated, ThriftEr
     for item in spans {
         match item? {
             Value::Struct(reader) => read_span(reader, max_attributes, |span| span.add_to(&shared, &mut request))?,
-            _ => request.leave_out(Reason::Unreadable, &"a span that is no struct"),
+            _ => request.leave_out(Reason::Unreadable, &"a span is not a Thrift struct"),
         }
     }
     Ok(request.finish())

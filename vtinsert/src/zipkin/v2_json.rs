@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 pub(super) const JSON: Translator = Translator {
-    name: "a list of Zipkin's spans in JSON",
+    name: "a list of Zipkin spans in JSON",
     translate: |bytes, _| json::translate(bytes, shared_ids, add),
 };
 

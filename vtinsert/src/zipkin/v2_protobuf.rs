@@ -11,7 +11,7 @@ use common::span::SpanKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub(super) const PROTOBUF: Translator = Translator {
-    name: "a list of Zipkin's spans in protobuf",
+    name: "a list of Zipkin spans in protobuf",
     translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
 };
 

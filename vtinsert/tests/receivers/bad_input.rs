@@ -43,14 +43,14 @@ async fn truncated_and_foreign_bodies() {
         let reply = post(node.http, &[PROTOBUF], foreign).await;
         assert_eq!(reply.status, 400);
         assert!(
-            message(&reply).starts_with("not an OTLP trace request in protobuf"),
+            message(&reply).starts_with("not an OTLP protobuf trace request"),
             "{}",
             message(&reply)
         );
     }
     let hint = message(&post(node.http, &[PROTOBUF], b"{}").await);
     assert!(
-        hint.ends_with("it is JSON, whose content type is application/json"),
+        hint.ends_with("the body is JSON: send it with the content type application/json"),
         "{hint}"
     );
     for foreign in [&whole[..], b"", b"{\"resourceSpans\":[", b"null", b"\xff"] {
@@ -233,7 +233,7 @@ async fn a_slow_body() {
     assert_eq!(reply.status, 504);
     assert_eq!(
         message(&reply),
-        "the body did not arrive within 500ms (--insert.readTimeout)"
+        "the request body was not received within 500ms (--insert.readTimeout)"
     );
     is_unharmed(&node).await;
 }
@@ -305,14 +305,14 @@ async fn unknown_fields_are_named_and_a_request_of_nothing_else_is_refused() {
     let json = post(node.http, &[JSON], br#"{"spans":[{"traceId":"1"}]}"#).await;
     assert_eq!(json.status, 400);
     assert!(
-        json.text().contains("there are no spans in it; unknown field"),
+        json.text().contains("it contains no spans; unknown field"),
         "{}",
         json.text()
     );
     let protobuf = post(node.http, &[PROTOBUF], b"\x12\x02\x08\x01").await;
     assert_eq!(protobuf.status, 400);
     assert!(
-        protobuf.text().contains("there are no spans in it; unknown field 2"),
+        protobuf.text().contains("it contains no spans; unknown field 2"),
         "{}",
         protobuf.text()
     );

@@ -212,7 +212,7 @@ async fn bad_spans_are_counted_and_the_others_stored() {
     spans[2].trace_id = vec![0; 16];
     spans[3].start_time_unix_nano = 0;
     let request = request(spans.clone());
-    let summary = "2 spans: trace id must be 16 bytes, not zero; 1 span: start time is in 1970: times are nanoseconds since then, \
+    let summary = "2 spans: trace id must be 16 bytes, not zero; 1 span: start time is in 1970: timestamps must be Unix nanoseconds, \
                    not seconds or milliseconds";
     let partial = response(&post(node.http, &[PROTOBUF], &request.encode_to_vec()).await)
         .partial_success
@@ -401,7 +401,7 @@ async fn what_is_refused_says_why_where_exporters_look() {
             "POST",
             "/insert/42/opentelemetry/v1/traces",
             400,
-            "the headers AccountID and ProjectID name the tenant, not the path",
+            "set the tenant with the headers AccountID and ProjectID, not in the path",
         ),
         ("POST", "/v1/spans", 404, "unsupported path: /v1/spans"),
         ("POST", "/tempo/v1/traces", 404, "unsupported path: /tempo/v1/traces"),

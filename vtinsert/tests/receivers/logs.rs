@@ -127,7 +127,7 @@ async fn what_is_not_taken_is_counted_in_the_answer() {
     ];
     let told = "1 gen_ai.* event: trace id must be 16 bytes, not zero; \
                 1 gen_ai.* event: more attributes than --insert.maxAttributesPerSpan; \
-                1 of the log records: only gen_ai.* events are taken";
+                1 of the log records: only gen_ai.* events are accepted";
     let expected = json!({"partialSuccess": {"rejectedLogRecords": "3", "errorMessage": told}});
     assert_eq!(post(&node, &records).await.json(), expected);
     assert_eq!(node.sink.spans().len(), 1);

@@ -94,14 +94,16 @@ impl Reason {
             Self::SpanId => "span id must be 8 bytes, not zero",
             Self::ParentId => "parent span id must be 8 bytes or absent",
             Self::StartTooOld => "start time is older than --retentionPeriod",
-            Self::DayClosed => "start time is in a closed day",
-            Self::StartIn1970 => "start time is in 1970: times are nanoseconds since then, not seconds or milliseconds",
+            Self::DayClosed => "start time is in a read-only partition",
+            Self::StartIn1970 => {
+                "start time is in 1970: timestamps must be Unix nanoseconds, not seconds or milliseconds"
+            }
             Self::StartTooNew => "start time is later than --futureRetention allows",
             Self::TooManyAttributes => "more attributes than --insert.maxAttributesPerSpan",
-            Self::MostlyEmpty => "very many attributes, events or links, most of them empty",
+            Self::MostlyEmpty => "too many attributes, events or links, most of them empty",
             Self::KeyTooLong => "attribute key longer than --insert.maxKeyLength",
             Self::ValueTooDeep => "attribute value nested deeper than --insert.maxValueDepth",
-            Self::NotUtf8 => "text is not valid utf-8",
+            Self::NotUtf8 => "string is not valid UTF-8",
             Self::NotProtobuf => "not valid protobuf",
             Self::Unreadable => "cannot be read",
         }

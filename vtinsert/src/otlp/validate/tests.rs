@@ -186,7 +186,7 @@ fn broken_frames_refuse_the_message_and_say_where() {
     assert_eq!(validate(b"\x12\x00\x08\x01").unwrap_err().at, 2);
     assert_eq!(
         validate(b"\x1f\x8b\x08").unwrap_err().to_string(),
-        "bad protobuf wire type 7 for field 3 at byte 1"
+        "invalid protobuf wire type 7 for field 3 at byte 1"
     );
 }
 
@@ -196,7 +196,7 @@ fn reasons_are_summed_up_in_words() {
     let body = request(b"", b"", &[bad(), bad(), bad(), span_with(&[1; 16], &[2; 8], 0, b"")]);
     assert_eq!(
         validate(&body).unwrap().rejections.to_string(),
-        "3 spans: trace id must be 16 bytes, not zero; 1 span: start time is in 1970: times are nanoseconds since then, not seconds or milliseconds"
+        "3 spans: trace id must be 16 bytes, not zero; 1 span: start time is in 1970: timestamps must be Unix nanoseconds, not seconds or milliseconds"
     );
 }
 

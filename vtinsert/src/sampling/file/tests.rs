@@ -112,7 +112,7 @@ fn what_cannot_be_done_is_named() {
         (r#"{"strategies": []}"#, "unknown field"),
         (
             r#"{"default_strategy": {"type": "adaptive", "param": 0}}"#,
-            "the default strategy: the target is above 0",
+            "the default strategy: the target must be above 0",
         ),
         (
             r#"{"adaptive": {"min_sampling_probability": 2}}"#,
