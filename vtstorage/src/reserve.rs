@@ -40,7 +40,10 @@ impl Reserve {
             return false;
         }
         let left = length.saturating_sub(PIECE);
-        tracing::warn!(left_bytes = left, "the disk is full: some of the reserve is given back");
+        tracing::warn!(
+            left_bytes = left,
+            "the disk is full: releasing part of the reserved space"
+        );
         file.set_len(left).is_ok()
     }
 
@@ -54,7 +57,7 @@ impl Reserve {
         let grown = fallocate(&*file, FallocateFlags::empty(), length, bytes);
         // Also what a failed attempt has taken.
         if let Err(error) = file.set_len(length) {
-            tracing::warn!(%error, "disk space that was tried cannot be given back");
+            tracing::warn!(%error, "cannot release the disk space allocated by a free space probe");
         }
         !matches!(grown, Err(Errno::NOSPC | Errno::DQUOT))
     }

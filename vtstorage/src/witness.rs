@@ -48,7 +48,7 @@ impl Witness {
         };
         let testimony = said.as_deref().and_then(parse);
         if said.is_some_and(|said| !said.is_empty()) && testimony.is_none() {
-            tracing::warn!(path = %path.display(), "it cannot be told whether the log is complete: its witness is damaged");
+            tracing::warn!(path = %path.display(), "cannot verify the WAL: the sync marker is corrupt");
         }
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
         Ok((Self(file), testimony))

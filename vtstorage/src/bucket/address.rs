@@ -27,8 +27,9 @@ impl Address {
     pub(super) fn parse(url: &str) -> Result<Self, BucketError> {
         let bad = || {
             BucketError::Config(format!(
-                "--bucket.url: expected s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///FOLDER, got {:?}; \
-                 the address of a server belongs in --bucket.endpoint, and credentials in --bucket.secretsDir",
+                "--bucket.url: expected s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
+                 file:///FOLDER, got {:?}; set the server address with --bucket.endpoint, and credentials with \
+                 --bucket.secretsDir",
                 without_secrets(url)
             ))
         };
@@ -57,7 +58,7 @@ impl Address {
             Self::Folder(folder) => match LocalFileSystem::new_with_prefix(folder) {
                 Ok(store) if folder.is_dir() => Ok(Arc::new(store.with_fsync(true))),
                 _ => Err(BucketError::Config(format!(
-                    "--bucket.url: there is no folder {}: make it, or mount it",
+                    "--bucket.url: the directory {} does not exist: create or mount it",
                     folder.display()
                 ))),
             },
@@ -75,7 +76,7 @@ use super::clouds::open as open_cloud;
 #[cfg(not(feature = "clouds"))]
 fn open_cloud(_: Cloud, _: &str, _: &Path, _: &BucketConfig) -> Result<Arc<dyn ObjectStore>, BucketError> {
     Err(BucketError::Config(
-        "--bucket.url: this program was built without the feature `clouds`, as for a demo, and knows only file://"
+        "--bucket.url: this binary supports only file://, because it was built without the `clouds` feature (as for the demo)"
             .into(),
     ))
 }

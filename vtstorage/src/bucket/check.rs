@@ -64,7 +64,7 @@ impl Work {
             let is_indexed = |hash: u64| block.trace_keys().binary_search(&key_of(hash)).is_ok();
             for batch in block.open(day)?.to_batches()? {
                 if !batch.rows.iter().all(|row| is_indexed(row.hash)) {
-                    return Err(BucketError::damaged(&entry.name, "its index lacks a trace"));
+                    return Err(BucketError::damaged(&entry.name, "a trace is missing from its index"));
                 }
                 each(&batch);
             }

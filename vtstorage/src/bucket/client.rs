@@ -258,7 +258,7 @@ impl Client {
                 Err(failed(RequestFailure::from_message(&message), message))
             }
             Err(_) => {
-                let why = format!("no answer within {limit:?} (--bucket.timeout)");
+                let why = format!("no response within {limit:?} (--bucket.timeout)");
                 Err(failed(RequestFailure::Timeout, why))
             }
         };
@@ -305,16 +305,16 @@ fn describe_metrics() {
     );
     describe_counter!(
         "vt_bucket_errors_total",
-        "Requests to the bucket that failed, were late, or gave damaged bytes"
+        "Requests to the bucket that failed, timed out or returned corrupt data"
     );
-    describe_counter!("vt_bucket_bytes_total", "Bytes read from the bucket, and written to it");
+    describe_counter!("vt_bucket_bytes_total", "Bytes read from and written to the bucket");
     describe_counter!(
         "vt_bucket_price_millionths_total",
-        "What the requests to the bucket have cost, in millionths of the currency of the flags"
+        "Cost of requests to the bucket, in millionths of the currency of the --bucket.pricePerMillion flags"
     );
     describe_histogram!(
         "vt_bucket_request_duration_seconds",
-        "How long requests to the bucket took"
+        "Duration of requests to the bucket"
     );
     // A rate begins with the first of them only if they were 0 before.
     counter!("vt_bucket_price_millionths_total").increment(0);

@@ -118,7 +118,7 @@ fn build_error(error: &object_store::Error, settings: &[Setting]) -> BucketError
     if !names.is_empty() {
         message = format!("{message} (settings in use: {})", names.join(", "));
     }
-    BucketError::Config(format!("cannot make a client for --bucket.url: {message}"))
+    BucketError::Config(format!("cannot create a client for --bucket.url: {message}"))
 }
 
 fn of_flags(cloud: Cloud, config: &BucketConfig) -> Result<Vec<Setting>, BucketError> {
@@ -193,9 +193,9 @@ fn check_virtual_host(settings: &[Setting], bucket: &str, prefix: &Path) -> Resu
         prefix => format!("unset {} and set --bucket.url=s3://{prefix}", style.name),
     };
     Err(BucketError::Config(format!(
-        "{} needs the bucket's name in the host of {}, or no request reaches the bucket {bucket:?}. For a new store, use \
-         {}://{bucket}.{host}{port} or unset that variable. If this store has already moved data with these settings, {same_place}, \
-         which names the place where that data is",
+        "{} requires the bucket name in the host of {}; otherwise no request reaches the bucket {bucket:?}. For a new \
+         deployment, use {}://{bucket}.{host}{port} or unset that variable. If this deployment has already moved data \
+         with these settings, {same_place}, which points to the location of that data",
         style.name,
         endpoint.name,
         url.scheme(),

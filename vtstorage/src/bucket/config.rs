@@ -15,35 +15,37 @@ const PRICE_OF_WRITES: f64 = 5.0;
 /// Where old days lie, and what reading them may take.
 #[derive(Clone, Debug, clap::Args)]
 pub struct BucketConfig {
-    /// The bucket for old days: `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///FOLDER` for a
-    /// folder that all storage nodes share. The prefix is optional
+    /// Object storage bucket for older partitions (tiered storage): `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`,
+    /// `az://CONTAINER/PREFIX`, or `file:///FOLDER` for a directory that all storage nodes share. The prefix is
+    /// optional
     #[arg(long = "bucket.url", value_name = "URL")]
     pub bucket_url: Option<String>,
 
-    /// Address of the bucket's server where it is not the cloud's own, such as `https://minio.example.com:9000`
+    /// Custom object storage endpoint to use instead of the cloud provider's, such as `https://minio.example.com:9000`
     #[arg(long = "bucket.endpoint", value_name = "URL")]
     pub bucket_endpoint: Option<String>,
 
-    /// Region of an S3 bucket. Without it: `AWS_REGION`, or else us-east-1
+    /// Region of an S3 bucket. Default: `AWS_REGION` if it is set, otherwise us-east-1
     #[arg(long = "bucket.region", value_name = "REGION")]
     pub bucket_region: Option<String>,
 
-    /// Folder with the credentials of the bucket, as Kubernetes mounts a Secret: a file for each value, with a name such as
-    /// `AWS_ACCESS_KEY_ID`. Without it, credentials come from the environment, or from the identity of the pod or machine
+    /// Directory with the bucket credentials, laid out like a mounted Kubernetes Secret: one file per value, with a
+    /// name such as `AWS_ACCESS_KEY_ID`. By default, credentials come from the environment, or from the identity of the
+    /// pod or machine
     #[arg(long = "bucket.secretsDir", value_name = "PATH")]
     pub bucket_secrets_dir: Option<PathBuf>,
 
-    /// Memory for what was read from the bucket, and for what is read ahead
+    /// Memory for caching and prefetching data from the bucket
     #[arg(long = "bucket.cacheSize", default_value_t = CACHE_SIZE)]
     pub bucket_cache_size: ByteSize,
 
-    /// Time limit of a request to the bucket. A request gets as much again for each 8 MiB that it carries. Queries retry a failing
-    /// request within this time
+    /// Timeout for a request to the bucket. It is extended by the same amount for each 8 MiB that the request
+    /// transfers. Queries retry a failed request within this time
     #[arg(long = "bucket.timeout", default_value_t = TIMEOUT)]
     pub bucket_timeout: Period,
 
-    /// For how long moves, rewrites and deletions retry a request after a timeout, a connection error or a status such as 503. Then
-    /// the whole operation starts again. 0: only three immediate retries
+    /// How long moves, rewrites and deletions retry a request after a timeout, a status such as 503 or a connection
+    /// error. After that, the whole operation restarts. 0: only three immediate retries
     #[arg(long = "bucket.retryPeriod", default_value_t = RETRY_PERIOD)]
     pub bucket_retry_period: Period,
 
@@ -52,11 +54,11 @@ pub struct BucketConfig {
     #[arg(long = "bucket.maxRequestsPerQuery", default_value_t = MAX_REQUESTS, value_name = "REQUESTS")]
     pub bucket_max_requests_per_query: u64,
 
-    /// What a million reads from the bucket cost, in any currency. For the price of queries, and metrics
+    /// Price of a million read requests to the bucket, in any currency. Used for query cost estimates and metrics
     #[arg(long = "bucket.pricePerMillionReads", default_value_t = PRICE_OF_READS, value_name = "PRICE")]
     pub bucket_price_per_million_reads: f64,
 
-    /// What a million writes to the bucket, or listings of it, cost. For metrics
+    /// Price of a million write or list requests to the bucket. Used for metrics
     #[arg(long = "bucket.pricePerMillionWrites", default_value_t = PRICE_OF_WRITES, value_name = "PRICE")]
     pub bucket_price_per_million_writes: f64,
 }
@@ -118,11 +120,11 @@ impl BucketConfig {
         ];
         if let Some((flag, _)) = of_clouds.iter().find(|(_, is_set)| *is_set && !is_cloud) {
             return fail(format!(
-                "--bucket.{flag} needs a --bucket.url with s3://, gs:// or az://"
+                "--bucket.{flag} requires a --bucket.url with s3://, gs:// or az://"
             ));
         }
         if self.bucket_region.is_some() && !self.url().is_some_and(|url| url.starts_with("s3:")) {
-            return fail("--bucket.region needs a --bucket.url with s3://".into());
+            return fail("--bucket.region requires a --bucket.url with s3://".into());
         }
         if self.bucket_timeout.is_zero() {
             return fail("--bucket.timeout must be more than 0".into());

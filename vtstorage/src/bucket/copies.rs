@@ -127,7 +127,7 @@ fn store(path: &Path, bytes: &[u8]) -> Result<(), BucketError> {
 
 fn unless_damaged<T>(path: &Path, read: Result<T, BucketError>) -> Option<T> {
     if read.is_err() {
-        tracing::warn!(path = %path.display(), "a copy of an index of the bucket is damaged; it is fetched anew");
+        tracing::warn!(path = %path.display(), "the local copy of a bucket index is damaged; downloading it again");
         // If it stays, it is found damaged again.
         let _ = fs::remove_file(path);
     }

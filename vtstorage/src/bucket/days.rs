@@ -116,7 +116,7 @@ impl Bucket {
         for run in runs {
             if run.day != day {
                 return Err(BucketError::Config(format!(
-                    "{:?} is no run of {}",
+                    "the manifest {:?} does not belong to partition {}",
                     run.manifest,
                     Date(day)
                 )));

@@ -49,7 +49,7 @@ pub(super) fn checked(owner: &str) -> Result<&str, BucketError> {
     match !owner.is_empty() && owner.chars().all(is_plain) {
         true => Ok(owner),
         false => Err(BucketError::Config(format!(
-            "the owner of days in a bucket has a name of letters, digits, - and _, got {owner:?}"
+            "a folder name in the bucket may contain only letters, digits, - and _, got {owner:?}"
         ))),
     }
 }

@@ -55,7 +55,9 @@ impl Bucket {
         let (thinned, chosen) = self.work(job).await?;
         match self.digest(&thinned, no_doors, |_| true).await? == chosen {
             true => Ok(thinned),
-            false => Err(StorageError::corrupt("edition", "what was stored is not what was chosen").into()),
+            false => {
+                Err(StorageError::corrupt("downsampled copy", "the stored spans differ from the selected spans").into())
+            }
         }
     }
 

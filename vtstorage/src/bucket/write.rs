@@ -82,8 +82,8 @@ async fn view_of(engine: &Engine, day: u32, extent: &Extent) -> Result<View, Sto
         engine.force_flush().await?;
     }
     match engine.view_for(Sight::Shown, range, Some(extent)) {
-        (_, true) => Err(StorageError::corrupt("store", "some of the day cannot be read")),
-        (view, _) if has_heads(&view) => Err(StorageError::Directory("spans of the day are still coming".into())),
+        (_, true) => Err(StorageError::corrupt("store", "part of the partition cannot be read")),
+        (view, _) if has_heads(&view) => Err(StorageError::Directory("the partition is still receiving spans".into())),
         (view, _) => Ok(view.of_days(range)),
     }
 }

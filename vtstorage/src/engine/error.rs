@@ -22,7 +22,9 @@ pub enum StorageError {
     #[error("missing chunk {chunk} of block {block}")]
     MissingChunk { block: u64, chunk: String },
     /// Written by a newer version of this program.
-    #[error("{what} has format version {found}, this program reads up to {known}: start a newer version")]
+    #[error(
+        "{what} has format version {found}, but this binary supports only versions up to {known}: run a newer release"
+    )]
     NewerFormat { what: &'static str, found: u32, known: u32 },
     /// The data directory cannot be used.
     #[error("data directory: {0}")]
@@ -37,7 +39,7 @@ pub enum StorageError {
     #[error("shutting down")]
     Closed,
     /// It was closed while the request was on its way. When that is sent again, its other spans are taken.
-    #[error("{0} has just been closed, and takes no more spans")]
+    #[error("partition {0} has just become read-only and accepts no more spans")]
     DayClosed(common::date::Date),
     /// An OTLP message that cannot be read.
     #[error("otlp: {0}")]

@@ -104,7 +104,7 @@ impl Damage {
 pub(super) fn leave_out(context: &QueryContext) -> Result<(), QueryError> {
     if !context.is_partial_allowed() {
         return Err(QueryError::Unavailable(
-            "some of the stored spans are damaged and cannot be read, and a partial answer is not allowed".into(),
+            "some of the stored spans are damaged and cannot be read, and partial responses are not allowed".into(),
         ));
     }
     context.partial().set_because("some of the stored spans are damaged");
@@ -348,7 +348,7 @@ impl Query {
             error = %why,
             day = %Date(block.day),
             block = block.id.0,
-            "a block cannot be read; the answer lacks its spans"
+            "cannot read a block; the query result omits its spans"
         );
         Ok(T::default())
     }

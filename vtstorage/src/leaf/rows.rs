@@ -138,7 +138,7 @@ impl Making {
                 Projection::Spans => part::spans(reader, rows)?,
                 Projection::Columns(columns) => part::columns(reader.source(), columns, rows)?,
             };
-            self.query.context.reserve(bytes, "making rows")?;
+            self.query.context.reserve(bytes, "building rows")?;
             let (parts, stats) = (vec![part], self.query.take_stats());
             self.parts.send(Answer::Rows { parts, stats }, bytes)?;
         }

@@ -236,7 +236,7 @@ fn numbers(rows: &mut dyn RowSource, field: SpanField, want: &RowSet) -> Result<
         _ => {
             return Err(StorageError::corrupt(
                 "column",
-                "times and durations are unsigned numbers",
+                "times and durations must be unsigned numbers",
             ));
         }
     }
@@ -284,7 +284,7 @@ fn traces_of<'a>(
         values: Values::TraceIds(ids),
     }) = rows.load(&Column::Field(SpanField::TraceId), &want)?
     else {
-        return Err(StorageError::corrupt("column", "every row has a trace id"));
+        return Err(StorageError::corrupt("column", "a row has no trace id"));
     };
     let mut wanted = by_row.iter().peekable();
     for (row, id) in at.row_numbers(ids.len()).zip(&ids) {

@@ -105,8 +105,8 @@ pub(super) fn check_asker(query: &Arc<Query>) -> Result<(), StorageError> {
     })
 }
 
-const UPGRADE: &str = "some of these spans are of a thinned day and stand for others, which this release of vtselect \
-                       does not know: upgrade vtselect, or ask for a later time";
+const UPGRADE: &str = "some of these spans are in a downsampled partition and have sampling weights, which this \
+    release of vtselect does not support: upgrade vtselect, or query a later time range";
 
 fn may_be_counted(shape: &Shape) -> bool {
     match shape {

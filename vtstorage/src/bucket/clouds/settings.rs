@@ -54,7 +54,7 @@ pub(super) enum InvalidValue {
     NotFrameSize,
     #[error("expected the JSON key of a service account")]
     NotServiceAccount,
-    #[error("the file that it names must hold a token of one line, without a line break")]
+    #[error("the file that it refers to must contain a single-line token without a line break")]
     NotTokenFile,
 }
 
@@ -133,7 +133,7 @@ pub(super) fn from_secrets(cloud: Cloud, folder: &Path) -> Result<Vec<Setting>, 
         }
         let key = canonical_key(cloud, &name).ok_or_else(|| {
             BucketError::Config(format!(
-                "--bucket.secretsDir has a file {name:?}, which is no setting of this kind of bucket"
+                "--bucket.secretsDir contains the file {name:?}, which is not a setting for this type of bucket"
             ))
         })?;
         let path = entry.path();

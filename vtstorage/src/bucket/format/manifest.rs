@@ -154,7 +154,10 @@ impl Manifest {
         let manifest: Self = unseal(MANIFEST, &run.manifest, bytes)?;
         match xxh3_64(bytes) == run.checksum && manifest.day == run.day {
             true => Ok(manifest),
-            false => Err(BucketError::damaged(&run.manifest, "it is the manifest of another run")),
+            false => Err(BucketError::damaged(
+                &run.manifest,
+                "the manifest belongs to a different set of objects",
+            )),
         }
     }
 }
@@ -178,11 +181,11 @@ fn seal(kind: [u8; 4], fields: &impl Serialize) -> Result<Vec<u8>, BucketError> 
 fn unseal<T: DeserializeOwned>(kind: [u8; 4], name: &str, bytes: &[u8]) -> Result<T, BucketError> {
     let is_sound = |(sealed, checksum): &(&[u8], &[u8; 8])| xxh3_64(sealed).to_le_bytes() == **checksum;
     let sound = bytes.split_last_chunk::<8>().filter(is_sound);
-    let (sealed, _) = sound.ok_or_else(|| BucketError::damaged(name, "it has the wrong checksum"))?;
+    let (sealed, _) = sound.ok_or_else(|| BucketError::damaged(name, "checksum mismatch"))?;
     let rest = sealed.strip_prefix(&kind[..]).and_then(<[u8]>::split_first_chunk::<4>);
-    let (version, fields) = rest.ok_or_else(|| BucketError::damaged(name, "it is of another kind"))?;
+    let (version, fields) = rest.ok_or_else(|| BucketError::damaged(name, "unexpected object type"))?;
     match u32::from_le_bytes(*version) {
         FORMAT => postcard::from_bytes(fields).map_err(|e| BucketError::damaged(name, e.to_string())),
-        found => Err(StorageError::newer("a day in the bucket", found, FORMAT).into()),
+        found => Err(StorageError::newer("a partition in the bucket", found, FORMAT).into()),
     }
 }

@@ -72,7 +72,7 @@ impl Piece {
             true => Ok(read),
             false => Err(BucketError::damaged(
                 name,
-                format!("{} bytes of it have the wrong checksum", self.bytes),
+                format!("checksum mismatch in a range of {} bytes", self.bytes),
             )),
         }
     }

@@ -181,7 +181,7 @@ impl Object {
     pub(in crate::bucket) fn read(entry: &ObjectEntry, bytes: &Bytes) -> Result<Self, BucketError> {
         let cut = |piece: Piece| piece.cut(&entry.name, bytes, 0);
         if !bytes.starts_with(&beginning()) || bytes.len() as u64 != entry.bytes() {
-            return Err(BucketError::damaged(&entry.name, "it has another beginning or length"));
+            return Err(BucketError::damaged(&entry.name, "unexpected header or length"));
         }
         cut(entry.index)?;
         let mut blocks = Vec::new();
@@ -195,7 +195,7 @@ impl Object {
                 traces: Vec::new(),
             });
         }
-        let no_block = || BucketError::damaged(&entry.name, "its index names a block that it lacks");
+        let no_block = || BucketError::damaged(&entry.name, "its index refers to a missing block");
         for (_, page) in &entry.traces {
             for (key, block) in entries_of(&cut(*page)?) {
                 blocks.get_mut(block).ok_or_else(no_block)?.traces.push(key);

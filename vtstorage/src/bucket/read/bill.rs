@@ -20,7 +20,7 @@ impl Tariff {
     pub(super) fn new(config: &BucketConfig) -> Self {
         describe_histogram!(
             "vt_bucket_query_requests",
-            "Requests to the bucket by one query on this node, of queries that made any"
+            "Requests to the bucket per query on this node, for queries that made at least one"
         );
         Self {
             max_requests: match config.bucket_max_requests_per_query {
@@ -71,8 +71,8 @@ impl Bill {
         match self.charge_up_to(most, bytes) {
             true => Ok(()),
             false => Err(QueryError::Invalid(format!(
-                "the query needs more than {most} requests to the bucket, which cost {:.4} (--bucket.maxRequestsPerQuery): \
-                 ask for a shorter time range",
+                "the query needs more than {most} requests to the bucket, which cost {:.4} \
+                 (--bucket.maxRequestsPerQuery): use a shorter time range",
                 self.tariff.price(most)
             ))),
         }
@@ -111,7 +111,10 @@ impl Drop for Bill {
         }
         if requests >= NOTABLE {
             let price = format!("{:.6}", self.tariff.price(requests));
-            tracing::info!(tenant = %self.tenant, requests, bytes, %price, "a query has read much from the bucket");
+            tracing::info!(
+                tenant = %self.tenant, requests, bytes, %price,
+                "a query read a large amount of data from the bucket"
+            );
         }
     }
 }

@@ -40,11 +40,11 @@ impl Bucket {
     pub async fn keep(&self, all: &[Run], own: &[Run]) -> Result<(), BucketError> {
         describe_gauge!(
             "vt_bucket_cache_bytes",
-            "Memory that holds what was read from the bucket"
+            "Memory used to cache data read from the bucket"
         );
         describe_gauge!(
             "vt_bucket_index_bytes",
-            "Copies of indexes of the bucket on this node's disk"
+            "Size of the local copies of bucket indexes on this node's disk"
         );
         self.forget_all_but(all).await?;
         gauge!("vt_bucket_cache_bytes").set(self.reader.caches().bytes() as f64);

@@ -75,6 +75,6 @@ impl Objects {
             let object = self.all.get(after.checked_sub(1)?)?;
             self.block(object, usize::try_from(id.0 - object.first.0).ok()?)
         };
-        found().ok_or_else(|| StorageError::corrupt("manifest", "it lacks a block"))
+        found().ok_or_else(|| StorageError::corrupt("manifest", "a block is missing"))
     }
 }

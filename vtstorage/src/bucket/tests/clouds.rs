@@ -308,7 +308,7 @@ async fn secrets_that_are_of_no_use_are_refused_without_a_request() {
         (S3_KEYS[..1].to_vec(), "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
         (
             with(("AWS_SESION_TOKEN", "token")),
-            "\"AWS_SESION_TOKEN\", which is no setting",
+            "\"AWS_SESION_TOKEN\", which is not a setting",
         ),
         (with(("AWS_SESSION_TOKEN", "two\nlines")), "one line"),
     ] {

@@ -24,12 +24,15 @@ fn mistakes_are_named() {
     for (flags, text) in [
         (&["--bucket.url=/mnt/traces"][..], "file:///FOLDER"),
         (&["--bucket.url=file://traces"], "file:///FOLDER"),
-        (&["--bucket.url=file:///no/such/folder"], "no folder /no/such/folder"),
+        (
+            &["--bucket.url=file:///no/such/folder"],
+            "/no/such/folder does not exist",
+        ),
         (&["--bucket.url=https://localhost:9000/traces"], "--bucket.endpoint"),
         (&["--bucket.url=s3://localhost:9000/traces"], "--bucket.endpoint"),
         (&["--bucket.url=s3://"], "s3://BUCKET"),
         (&["--bucket.url=s3://traces/a/../b"], "s3://BUCKET"),
-        (&["--bucket.endpoint=http://localhost"], "needs a --bucket.url"),
+        (&["--bucket.endpoint=http://localhost"], "requires a --bucket.url"),
         (&["--bucket.url=file:///", "--bucket.region=north"], "with s3://"),
         (&["--bucket.timeout=0"], "more than 0"),
         (&["--bucket.pricePerMillionReads=NaN"], "0 or more"),

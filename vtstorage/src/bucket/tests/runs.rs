@@ -321,7 +321,7 @@ fn a_later_format_asks_for_a_later_program() {
     let mut bytes = b"vtdy\x02\0\0\0anything".to_vec();
     bytes.extend(xxhash_rust::xxh3::xxh3_64(&bytes).to_le_bytes());
     let error = day_from_bytes("record", &bytes).unwrap_err().to_string();
-    assert!(error.contains("format version 2") && error.contains("start a newer version"));
+    assert!(error.contains("format version 2") && error.contains("run a newer release"));
 }
 
 #[tokio::test]

@@ -249,7 +249,7 @@ pub fn follow(
     out: &mut Vec<u8>,
     mut copy: impl FnMut(u32, Range<usize>, &mut Vec<u8>) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
-    let corrupt = || StorageError::corrupt("page of texts", "a recipe does not fit the pool");
+    let corrupt = || StorageError::corrupt("page of strings", "invalid reference into the string pool");
     let mut at = 0usize;
     while !recipe.is_empty() {
         let step = read_varint(&mut recipe).ok_or_else(corrupt)?;

@@ -242,7 +242,10 @@ impl Segment {
             .map(|(_, end)| end as usize);
         match (payload, end) {
             (Some(payload), Some(end)) if payload == end => Ok(segment),
-            _ => Err(StorageError::corrupt("segment", "its directory does not fit its bytes")),
+            _ => Err(StorageError::corrupt(
+                "segment",
+                "its directory does not match its size",
+            )),
         }
     }
 

@@ -147,7 +147,7 @@ fn page_length<T: AsRef<[u8]>>(values: &[T]) -> usize {
 impl TextStream {
     /// Decodes a page that should hold `n` texts.
     pub fn decode(&self, page: &[u8], n: usize, unpacker: &mut Unpacker) -> Result<Texts, StorageError> {
-        let corrupt = |why: String| StorageError::corrupt("page of texts", why);
+        let corrupt = |why: String| StorageError::corrupt("page of strings", why);
         let (kind, body) = page.split_first().ok_or_else(|| corrupt("empty".into()))?;
         let mut raw = match *kind {
             RAW => body.to_vec(),
@@ -156,7 +156,7 @@ impl TextStream {
         };
         let (ends, at) = read_ends(&raw, n).ok_or_else(|| corrupt("lengths".into()))?;
         raw.drain(..at);
-        Texts::from_parts(raw, ends).ok_or_else(|| corrupt("lengths do not fit".into()))
+        Texts::from_parts(raw, ends).ok_or_else(|| corrupt("inconsistent lengths".into()))
     }
 }
 

@@ -66,7 +66,7 @@ impl Texts {
         let counted = |bytes: usize| bytes.saturating_sub(UNCOUNTED);
         match counted(self.size()).saturating_sub(counted(before)) {
             0 => Ok(()),
-            more => hold(2 * more, "reading texts"),
+            more => hold(2 * more, "reading strings"),
         }
     }
 

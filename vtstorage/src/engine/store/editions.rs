@@ -28,7 +28,7 @@ impl StoreInner {
     fn read_json<T: DeserializeOwned>(&self, key: &[u8]) -> Result<Option<T>, StorageError> {
         let stored = self.rocks.db().get_cf(&self.rocks.family(families::META)?, key)?;
         let read = stored.map(|bytes| serde_json::from_slice(&bytes)).transpose();
-        read.map_err(|e| StorageError::corrupt("record of thinned days", e.to_string()))
+        read.map_err(|e| StorageError::corrupt("record of downsampled partitions", e.to_string()))
     }
 
     fn write_json(&self, key: &[u8], value: &impl Serialize) -> Result<(), StorageError> {
@@ -102,7 +102,7 @@ impl StoreInner {
             let view = self.heads.partitions().get(&day).cloned();
             let tenants = view.map(|view| view.catalogue.tenants()).unwrap_or_default();
             (tenants.into_iter()).try_for_each(|tenant| self.forget_unused_names(day, tenant))?;
-            tracing::info!(day = %Date(day), "deleted the edition of a day that is not shown");
+            tracing::info!(day = %Date(day), "deleted the inactive copy (full or downsampled) of a partition");
         }
         self.counters.surplus_rows.add(spans);
         Ok(())
@@ -111,8 +111,9 @@ impl StoreInner {
     /// Deletes what an earlier attempt has left of a thinned edition, which is in no head.
     pub(crate) fn delete_thinned(&self, day: u32) -> Result<(), StorageError> {
         if self.editions.get().thinned_for_good.contains(&day) {
-            let why = "this store has deleted the whole edition of the day, and its cluster has forgotten that";
-            return Err(StorageError::corrupt("record of thinned days", why));
+            let why =
+                "this node has deleted the full copy of the partition, but the cluster state has no record of that";
+            return Err(StorageError::corrupt("record of downsampled partitions", why));
         }
         let _alone = self.expiry.pass.lock();
         // One by one: a merge may bring up another one.

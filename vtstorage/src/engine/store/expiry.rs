@@ -33,7 +33,7 @@ impl StoreInner {
         background::can_wait();
         metrics::describe_gauge!(
             "vt_tenant_expiry_failing",
-            "1 while spans that their tenant no longer keeps cannot be deleted from days that other tenants keep"
+            "1 while spans past their tenant's retention cannot be deleted from partitions that other tenants still retain"
         );
         let mut pause = LOOK;
         loop {
@@ -47,7 +47,7 @@ impl StoreInner {
             match &outcome {
                 Ok(()) => {}
                 Err(StorageError::Closed | StorageError::Failpoint(_)) => return,
-                Err(error) => tracing::warn!(%error, "spans that their tenant no longer keeps are not deleted yet"),
+                Err(error) => tracing::warn!(%error, "cannot delete spans that are past their tenant's retention yet"),
             }
             self.expiry.has_failed.store(outcome.is_err(), Ordering::Relaxed);
             pause = match outcome {
@@ -105,7 +105,7 @@ impl StoreInner {
         if spans == 0 {
             return Ok(());
         }
-        tracing::info!(day = %Date(day), spans, "deleted the spans of tenants that no longer keep a day");
+        tracing::info!(day = %Date(day), spans, "deleted spans that are past their tenant's retention from a partition");
         self.reclaim_expired()
     }
 

@@ -30,7 +30,7 @@ impl Leaf<'_> {
     pub async fn digest(self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
         let (view, lacks) = self.0.stored_view_of(TimeRange::ALL, Some(&extent));
         if lacks {
-            return Err(StorageError::corrupt("store", "some of it is damaged"));
+            return Err(StorageError::corrupt("store", "some data is damaged"));
         }
         let (finder, doors) = (self.0.block_finder(), self.0.doors());
         background::done(move || digest_apart(&view, &extent, &doors, &|block, why| finder.unreadable(block, why)))
@@ -53,7 +53,7 @@ impl Leaf<'_> {
         }
         let (view, lacks) = self.0.view_for(Sight::Shown, range_of(day), Some(&extent));
         if lacks {
-            return Err(StorageError::corrupt("store", "some of the day is damaged"));
+            return Err(StorageError::corrupt("store", "part of the partition is damaged"));
         }
         let (view, finder) = (view.of_days(range_of(day)), self.0.block_finder());
         let work = move || {

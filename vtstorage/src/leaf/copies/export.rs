@@ -67,10 +67,7 @@ impl Leaf<'_> {
                 sender: sender.clone(),
             };
             let outcome = match damaged {
-                true => Err(Stop::Failed(StorageError::corrupt(
-                    "store",
-                    "some of it cannot be read",
-                ))),
+                true => Err(Stop::Failed(StorageError::corrupt("store", "some data cannot be read"))),
                 false => export.view(&view),
             };
             if let Err(Stop::Failed(why)) = outcome {

@@ -141,7 +141,7 @@ impl<F: FnMut(TraceId, &[u8], u64)> Identities<F> {
     ) -> Result<(), StorageError> {
         let mut load = |field| {
             let loaded = rows.load(&Column::Field(field), want)?;
-            loaded.ok_or_else(|| StorageError::corrupt("column", "every span has one"))
+            loaded.ok_or_else(|| StorageError::corrupt("column", "a required column is missing"))
         };
         let (traces, spans) = (load(SpanField::TraceId)?, load(SpanField::SpanId)?);
         let (kinds, starts, names) = (load(SpanField::Kind)?, load(SpanField::Start)?, load(SpanField::Name)?);
@@ -218,7 +218,7 @@ impl<'a> Cursor<'a> {
         let value = (self.rows.row(self.next) == row).then(|| value(self.values, self.next));
         value
             .flatten()
-            .ok_or_else(|| StorageError::corrupt("column", "a span lacks a value that every span has"))
+            .ok_or_else(|| StorageError::corrupt("column", "a span lacks a required value"))
     }
 }
 

@@ -120,7 +120,7 @@ fn bytes_regex(pattern: &str) -> Result<regex::bytes::Regex, QueryError> {
     let regex = regex::bytes::RegexBuilder::new(pattern)
         .size_limit(regexp::SIZE_LIMIT)
         .build();
-    regex.map_err(|e| QueryError::Invalid(format!("bad regular expression {pattern:?}: {e}")))
+    regex.map_err(|e| QueryError::Invalid(format!("invalid regular expression {pattern:?}: {e}")))
 }
 
 impl Exact {

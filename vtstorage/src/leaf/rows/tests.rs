@@ -171,7 +171,7 @@ fn rows_keep_to_the_memory_and_give_it_back() {
         let small = QueryContext::new(Duration::from_secs(60), 100);
         let outcome = answer(&plan, &view, small);
         assert!(
-            matches!(&outcome, Err(QueryError::OverBudget { what, .. }) if *what == "making rows"),
+            matches!(&outcome, Err(QueryError::OverBudget { what, .. }) if *what == "building rows"),
             "{outcome:?}"
         );
         let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);

@@ -31,7 +31,7 @@ const PIECES_PER_THREAD: usize = 4;
 const SPANS_PER_PIECE: usize = 1 << 18;
 
 /// What memory is reserved for.
-const JUDGING: &str = "judging whole traces";
+const JUDGING: &str = "evaluating conditions on whole traces";
 
 /// Which spans of the traces are loaded.
 #[derive(Clone)]

@@ -33,7 +33,7 @@ impl SpanBatch {
         batch.rows = reader.rows(&batch)?;
         match reader.input.0.is_empty() && reader.texts.0.is_empty() {
             true => Ok(batch),
-            false => Err(wrong("more bytes than it has parts")),
+            false => Err(wrong("unexpected trailing bytes")),
         }
     }
 }
@@ -63,7 +63,7 @@ impl Ends {
     #[inline]
     fn after(&mut self, count: u32) -> Result<u32, StorageError> {
         let end = self.at.checked_add(count).filter(|end| *end as usize <= self.all);
-        self.at = end.ok_or_else(|| wrong("a row has more than there is"))?;
+        self.at = end.ok_or_else(|| wrong("a row exceeds the available data"))?;
         Ok(self.at)
     }
 }
@@ -80,7 +80,7 @@ impl Reader<'_> {
                 known.read(&group, kind, &mut scratch)?
             } else {
                 let same = place.checked_sub(distance).and_then(|same| origins.get(same));
-                same.cloned().ok_or_else(|| wrong("a resource like none"))?
+                same.cloned().ok_or_else(|| wrong("invalid resource reference"))?
             });
         }
         Ok(origins)
@@ -116,7 +116,7 @@ impl Reader<'_> {
         let kind = CellKind::from_number((number & 7) as u8).ok_or_else(|| wrong("an unknown type"))?;
         let column = u16::try_from(number >> 3).map_err(|_| wrong("a number is too large"))?;
         let recent = recent.get_mut(usize::from(column));
-        let recent = recent.ok_or_else(|| wrong("a cell of no column"))?;
+        let recent = recent.ok_or_else(|| wrong("a cell has no column"))?;
         let value = if kind.is_text() {
             Scalar::Text(kind, self.text(recent, cursor, kind)?)
         } else {
@@ -137,7 +137,7 @@ impl Reader<'_> {
         let number = self.input.number()?;
         let Some(new) = number.checked_sub(SLOTS as u64) else {
             let text = recent.0.get(number as usize);
-            return text.copied().ok_or_else(|| wrong("a text like none"));
+            return text.copied().ok_or_else(|| wrong("invalid string reference"));
         };
         let at = match new % 2 {
             0 => cursor.next,
@@ -159,12 +159,12 @@ impl Reader<'_> {
             .arena
             .get(text.at as usize..)
             .and_then(|rest| rest.get(..text.len as usize));
-        let bytes = bytes.ok_or_else(|| wrong("a text lies outside"))?;
+        let bytes = bytes.ok_or_else(|| wrong("a string is out of bounds"))?;
         match kind {
             CellKind::Array => Ok(ValueView::Array(bytes).check(MAX_VALUE_DEPTH)?),
             // It may be a list of attributes that have no column: these may be as deep as any.
             CellKind::Map => Ok(ValueView::Map(bytes).check(MAX_VALUE_DEPTH + 1)?),
-            CellKind::Str if !fast_path::is_text(bytes) => Err(wrong("a text is not UTF-8")),
+            CellKind::Str if !fast_path::is_text(bytes) => Err(wrong("a string is not UTF-8")),
             _ => Ok(()),
         }
     }
@@ -209,7 +209,7 @@ impl Reader<'_> {
             let name = self.text(&mut names, &mut cursor, CellKind::Str)?;
             let row = self.row(&before, name, &mut ends)?;
             if row.resource as usize >= batch.resources.len() || row.scope as usize >= batch.scopes.len() {
-                return Err(wrong("a span of no resource or scope"));
+                return Err(wrong("a span has no resource or scope"));
             }
             before = Before::of(&row);
             rows.push(row);

@@ -267,7 +267,7 @@ impl<'b> Pages<'b> {
                 each(page.data.get((value - page.values.start) as usize));
             }
             if end <= at {
-                return Err(StorageError::corrupt("stream of texts", "a page is missing"));
+                return Err(StorageError::corrupt("stream of strings", "a page is missing"));
             }
             at = end;
         }

@@ -17,12 +17,12 @@ impl Pages<'_> {
         let Some(page) = recipes_of(page) else {
             return stream.decode(page, count, &mut self.unpacker);
         };
-        let corrupt = |why| StorageError::corrupt("page of texts", why);
+        let corrupt = |why| StorageError::corrupt("page of strings", why);
         let block = self.block;
         let pieces = block.header.pool.as_ref().map(|pool| &pool.pieces);
         // A pool that is made of itself would be read for ever.
         let pieces = pieces.filter(|pieces| pieces.segments.stream != stream.segments.stream);
-        let pieces = pieces.ok_or_else(|| corrupt("recipes without a pool"))?;
+        let pieces = pieces.ok_or_else(|| corrupt("pooled strings without a pool"))?;
         let recipes = stream.decode(page, count, &mut self.unpacker)?;
         let (mut texts, mut ends) = (Vec::new(), Vec::with_capacity(count));
         for recipe in recipes.iter() {
@@ -34,6 +34,6 @@ impl Pages<'_> {
         }
         // Caches count what is used.
         texts.shrink_to_fit();
-        Texts::from_parts(texts, ends).ok_or_else(|| corrupt("lengths do not fit"))
+        Texts::from_parts(texts, ends).ok_or_else(|| corrupt("inconsistent lengths"))
     }
 }

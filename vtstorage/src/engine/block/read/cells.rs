@@ -104,7 +104,7 @@ impl<'p, 'b> CellReader<'p, 'b> {
             let mut references = References::default();
             for column in layout.shape(*code) {
                 let run = runs.get_mut(usize::from(*column));
-                let run = run.ok_or_else(|| StorageError::corrupt("block", "a shape names no column"))?;
+                let run = run.ok_or_else(|| StorageError::corrupt("block", "a shape refers to an unknown column"))?;
                 let value = run.take()?;
                 match table.columns.get(usize::from(*column)) {
                     Some(meta) if run.are_references => {

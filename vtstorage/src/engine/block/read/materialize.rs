@@ -43,7 +43,7 @@ impl ReadEvents {
         let count = events.end.wrapping_sub(events.start);
         let here = read.get_mut(self.end as usize..).unwrap_or_default();
         let (Some(here), true) = (here.get_mut(..count as usize), events.start == self.next) else {
-            return Err(StorageError::corrupt("block", "a span's events are not there"));
+            return Err(StorageError::corrupt("block", "a span's events are missing"));
         };
         here.iter_mut()
             .for_each(|event| event.time = event.time.wrapping_add(start));
@@ -120,7 +120,7 @@ impl<'p, 'b> Materializer<'p, 'b> {
         if u32::try_from(self.cells.arena.len()).is_err() {
             return Err(StorageError::corrupt(
                 "rows of a block",
-                "more than 4 GiB of text at once",
+                "more than 4 GiB of strings at once",
             ));
         }
         let first = ranges.first().map_or(0, |range| range.start);

@@ -70,7 +70,9 @@ impl BlockRows<'_> {
     ) -> Result<Vec<f64>, StorageError> {
         let (items, all) = (items(self.header()), self.header().bytes);
         if items.len() != weights.item_bytes.len() {
-            return Err(StorageError::Directory("the weights of a block do not fit it".into()));
+            return Err(StorageError::Directory(
+                "the recorded size breakdown does not match the block".into(),
+            ));
         }
         let mut groups = self.block_groups(of_row, count + 1)?;
         for (item, bytes) in items.iter().zip(&weights.item_bytes).filter(|(_, bytes)| **bytes > 0) {

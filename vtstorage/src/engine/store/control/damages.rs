@@ -43,7 +43,7 @@ impl Damages {
                 day = %Date(part.day),
                 block = part.block,
                 why = part.why,
-                "a damaged part of the store is not served; it is fetched from replicas if there are any"
+                "damaged data is excluded from queries; it will be repaired from replicas if there are any"
             );
         }
         let was_suspect = record.suspect;
@@ -119,7 +119,7 @@ impl Damages {
             tracing::error!(
                 since,
                 until,
-                "spans that came in between may be lost: there is no other copy"
+                "spans received in this interval may be lost: there is no other replica"
             );
         }
     }
@@ -196,7 +196,7 @@ impl Damages {
         }
         if let Err(error) = state.record.write(&self.path) {
             // It is known until the end of the process, and found again after.
-            tracing::error!(%error, "the record of damage cannot be written");
+            tracing::error!(%error, "cannot write the damage record");
         }
         metrics::gauge!("vt_damaged_blocks").set(state.record.all().count() as f64);
         outcome

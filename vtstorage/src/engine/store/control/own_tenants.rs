@@ -25,7 +25,9 @@ pub(crate) fn to_text(tenants: &ListedTenants) -> String {
 pub(crate) fn from_bytes(bytes: &[u8]) -> Result<ListedTenants, StorageError> {
     let record = serde_json::from_slice::<TenantsRecord<ListedTenants>>(bytes).ok();
     let record = record.filter(|record| record.format == FORMAT).ok_or_else(|| {
-        StorageError::Directory("a later release has written down the retentions of tenants: start that one".to_owned())
+        StorageError::Directory(
+            "the per-tenant retention settings were written by a newer release: run that release".to_owned(),
+        )
     })?;
     Ok(record.tenants)
 }

@@ -54,7 +54,7 @@ impl StoreInner {
                 block = id,
                 spans = rows,
                 why,
-                "found damage: this part of the store is no longer served, until replicas have sent it again"
+                "found damaged data: it is excluded from queries until it is repaired from replicas"
             );
             self.counters.damaged_blocks.increment();
             self.rocks.stop_compactions(day);

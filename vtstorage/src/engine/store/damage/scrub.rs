@@ -97,7 +97,7 @@ impl StoreInner {
     fn end_pass(&self, pass: &Pass) {
         self.counters.scrubs.increment();
         metrics::gauge!("vt_scrub_progress_ratio").set(1.0);
-        tracing::debug!(parts = pass.parts, "all that is stored was looked at for damage");
+        tracing::debug!(parts = pass.parts, "finished scrubbing all stored data");
         if self.damages.is_suspect() {
             self.damages.set_suspect(false);
             if self.damages.was_suspect {
@@ -168,7 +168,7 @@ impl StoreInner {
         let Some(block) = self.block_now(day, id) else { return };
         let decoded = || block.open()?.to_batches().map(drop);
         match self.verify_stored(&block).and_then(|()| decoded()) {
-            Ok(()) => tracing::warn!(day = %Date(day), block = id.0, "a block that could not be read can be read now"),
+            Ok(()) => tracing::warn!(day = %Date(day), block = id.0, "a previously unreadable block is readable again"),
             Err(why) => self.damaged(&block, &why),
         }
     }
@@ -177,7 +177,7 @@ impl StoreInner {
         match why.is_lasting_damage() {
             true => self.quarantine_block(block, why),
             // As of too many open files.
-            false => tracing::error!(error = %why, ?block, "a block cannot be read now"),
+            false => tracing::error!(error = %why, ?block, "a block is currently unreadable"),
         }
     }
 
@@ -207,7 +207,7 @@ impl StoreInner {
         let complete = known == u32::MAX || found >= u64::from(known);
         complete.then_some(()).ok_or_else(|| StorageError::MissingChunk {
             block: id.0,
-            chunk: format!("some: {found} of {known} bytes"),
+            chunk: format!("data (found {found} of {known} bytes)"),
         })
     }
 

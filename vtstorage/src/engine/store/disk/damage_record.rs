@@ -102,7 +102,7 @@ impl DamageRecord {
             return Ok(Self::default());
         };
         Ok(Self::parse(&text).unwrap_or_else(|| {
-            tracing::error!(path = %path.display(), "the record of damage cannot be read itself; all is looked at anew");
+            tracing::error!(path = %path.display(), "cannot read the damage record; all data will be checked again");
             Self {
                 suspect: true,
                 lost: Some((0, 0)),

@@ -100,11 +100,11 @@ fn tell_of_new_store(path: &Path) {
         tracing::warn!(
             path = %path.display(),
             store = %store.display(),
-            "a new store begins here, although there is one in a folder below: if that one is meant, stop this process and name \
-             that folder in --storageDataPath"
+            "creating a new data directory, although a subdirectory already contains one: to use the existing data, \
+             stop this process and set --storageDataPath to that subdirectory"
         );
     }
-    tracing::info!(path = %path.display(), "there is no data here: a new store begins");
+    tracing::info!(path = %path.display(), "no existing data found: creating a new data directory");
 }
 
 fn failed(path: &Path, why: &dyn std::fmt::Display) -> StorageError {
@@ -140,7 +140,7 @@ fn check_format(path: &Path) -> Result<u32, StorageError> {
     match version {
         Some(known @ (FIRST_FORMAT | FORMAT)) => Ok(known),
         Some(found) if found > FORMAT => Err(StorageError::newer("the data directory", found, FORMAT)),
-        _ => Err(failed(path, &format!("not a version of the format: {:?}", text.trim()))),
+        _ => Err(failed(path, &format!("invalid format version: {:?}", text.trim()))),
     }
 }
 
@@ -151,7 +151,7 @@ fn incarnation(path: &Path) -> Result<Incarnation, StorageError> {
         let id = u128::from_str_radix(id, 16).ok().filter(|_| sound);
         return id
             .map(Incarnation)
-            .ok_or_else(|| failed(path, &"not an incarnation id"));
+            .ok_or_else(|| failed(path, &"invalid incarnation id"));
     }
     let mut random = [0; 16];
     let source = Path::new("/dev/urandom");

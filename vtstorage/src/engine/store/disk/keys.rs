@@ -253,7 +253,7 @@ pub(crate) fn events_value(tenant: TenantId, carrier: &[u8]) -> Vec<u8> {
 }
 
 pub(crate) fn events_of(value: &[u8]) -> Result<(TenantId, &[u8]), StorageError> {
-    const WHAT: &str = "a record of events that wait";
+    const WHAT: &str = "a record of pending events";
     match (value.first(), value.get(1..).and_then(<[u8]>::split_first_chunk::<8>)) {
         (Some(&EVENTS_VERSION), Some((tenant, carrier))) => Ok((TenantId(u64::from_be_bytes(*tenant)), carrier)),
         (Some(found), _) if *found > EVENTS_VERSION => Err(StorageError::newer(WHAT, *found, EVENTS_VERSION)),
@@ -317,11 +317,11 @@ pub(crate) fn header_of(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
         [HEADER_VERSION, rest @ ..] => {
             let (bytes, header) = rest
                 .split_first_chunk::<4>()
-                .ok_or_else(|| StorageError::corrupt("block's record", "too short"))?;
+                .ok_or_else(|| StorageError::corrupt("block record", "too short"))?;
             Ok((u32::from_be_bytes(*bytes), header))
         }
-        [found, ..] if *found > HEADER_VERSION => Err(StorageError::newer("a block's record", *found, HEADER_VERSION)),
-        _ => Err(StorageError::corrupt("block's record", "version")),
+        [found, ..] if *found > HEADER_VERSION => Err(StorageError::newer("a block record", *found, HEADER_VERSION)),
+        _ => Err(StorageError::corrupt("block record", "version")),
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn open(
             return Ok((db, found));
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
-            tracing::info!(%error, "the log was not closed in order: the last process was killed, or its host stopped");
+            tracing::info!(%error, "the WAL was not closed cleanly: the previous process was killed, or its host stopped");
         }
         Err(error) => return Err(error.into()),
     }

@@ -18,7 +18,7 @@ pub(super) fn why_not(path: &Path) -> Option<String> {
         .is_some_and(|name| name == "snapshots");
     if let Some(store) = store_around(&path).filter(|_| is_new || is_snapshot) {
         return Some(format!(
-            "it is a part of the store in {}, which is what --storageDataPath has to name",
+            "this path is inside the data directory {}: set --storageDataPath to that directory",
             store.display()
         ));
     }
@@ -28,7 +28,7 @@ pub(super) fn why_not(path: &Path) -> Option<String> {
     let read = |file: &str| fs::read_to_string(file).unwrap_or_default();
     let unmounted = unmounted(&read("/etc/fstab"), &read("/proc/self/mountinfo"), &path)?;
     Some(format!(
-        "a new store would begin there, as the disk that /etc/fstab has for {} is not mounted",
+        "the disk that /etc/fstab lists for {} is not mounted, so the node would start without its data: mount the disk",
         unmounted.display()
     ))
 }

@@ -240,7 +240,7 @@ impl Rocks {
             .db
             .set_options_cf(&family, &[("disable_auto_compactions", are_off)])
         {
-            tracing::error!(%error, name, are_on, "compactions of files cannot be switched on or off");
+            tracing::error!(%error, name, are_on, "cannot enable or disable compactions");
         }
     }
 

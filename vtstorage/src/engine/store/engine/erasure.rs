@@ -105,7 +105,7 @@ impl Engine {
                 .db()
                 .get_cf(&inner.rocks.family(families::META)?, keys::ORDERS)?;
             let read = stored.map_or_else(|| Ok(Erasures::default()), |bytes| serde_json::from_slice(&bytes));
-            read.map_err(|e| StorageError::corrupt("the orders to erase", e.to_string()))
+            read.map_err(|e| StorageError::corrupt("erasure requests", e.to_string()))
         })
         .await
     }

@@ -201,7 +201,7 @@ impl Engine {
     /// as a closed store would never come to be.
     pub fn end_though_disk_hangs(&self) {
         if let Err(error) = self.disk_watch.end_process_if_silent() {
-            tracing::warn!(%error, "if the disk does not answer, this process will not end by itself");
+            tracing::warn!(%error, "cannot start the disk watchdog: this process will not exit by itself if the disk hangs");
         }
     }
 
@@ -350,7 +350,7 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     signals.iter().for_each(|signal| signal.stop());
     for thread in threads {
         if thread.join().is_err() {
-            tracing::error!("a thread of the store has panicked");
+            tracing::error!("a storage thread panicked");
         }
     }
     inner.rocks.stop_background_work();

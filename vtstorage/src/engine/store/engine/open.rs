@@ -44,7 +44,7 @@ fn open_directory(
         headers = %ByteSize::new(caches.headers),
         chunks = %ByteSize::new(caches.chunks),
         blocks = %ByteSize::new(caches.blocks),
-        "memory that the caches of the store may take"
+        "memory limits of the storage caches"
     );
     let opened = open_log(directory, &config, caches, &environment, &damages).map_err(hopeless)?;
     let rocks = Arc::new(opened.rocks);
@@ -112,7 +112,7 @@ fn open_log(
         let text = format_rfc3339(since.0.cast_signed());
         tracing::error!(
             since = text,
-            "acknowledged spans that came after this time may be missing in the log"
+            "acknowledged spans received after this time may be missing from the WAL"
         );
         // Written down before the witness forgets it.
         damages.add_lost(since, (environment.now)())?;
@@ -129,8 +129,8 @@ fn open_log(
 fn hopeless(why: StorageError) -> StorageError {
     match why.is_lasting_damage() {
         true => StorageError::Directory(format!(
-            "damaged, so that it cannot be opened: {why}. Where other nodes have copies, empty the directory and start \
-             again: the node is filled from them. Else restore a backup. See docs/operate/disaster-recovery.md"
+            "damaged and cannot be opened: {why}. If other nodes have replicas, empty the directory and restart: the \
+             node copies its data from them. Otherwise restore a backup. See docs/operate/disaster-recovery.md"
         )),
         false => why,
     }

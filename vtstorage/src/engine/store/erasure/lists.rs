@@ -26,7 +26,7 @@ fn to_bytes(progress: ErasureProgress) -> Result<Vec<u8>, StorageError> {
 }
 
 fn from_bytes(bytes: &[u8]) -> Result<ErasureProgress, StorageError> {
-    const WHAT: &str = "the record of an erasure";
+    const WHAT: &str = "an erasure record";
     let record: Record = serde_json::from_slice(bytes).map_err(|e| StorageError::corrupt(WHAT, e.to_string()))?;
     match record.format {
         FORMAT => Ok(record.progress),
@@ -86,8 +86,8 @@ impl StoreInner {
         if sha256(&text) != order.list_sha256 {
             self.delete_erasures(&[order.id])?;
             return Err(StorageError::corrupt(
-                "the list of an erasure",
-                "its order names another",
+                "erasure list",
+                "the erasure request refers to a different list",
             ));
         }
         let list = parsed(&text)?;
@@ -143,6 +143,6 @@ impl StoreInner {
 }
 
 fn parsed(text: &[u8]) -> Result<Arc<ErasureList>, StorageError> {
-    let list = ErasureList::parse(text).map_err(|e| StorageError::corrupt("the list of an erasure", e.to_string()))?;
+    let list = ErasureList::parse(text).map_err(|e| StorageError::corrupt("erasure list", e.to_string()))?;
     Ok(Arc::new(list))
 }

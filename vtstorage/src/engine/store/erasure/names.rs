@@ -116,5 +116,5 @@ fn places<'a>(loaded: &'a LoadedRows, values: usize, rows: &'a Range<u32>) -> im
 }
 
 fn lacking() -> StorageError {
-    StorageError::corrupt("column", "a span lacks a value that every span has")
+    StorageError::corrupt("column", "a span lacks a required value")
 }

@@ -61,7 +61,7 @@ impl StoreInner {
             return Ok(());
         }
         if self.damages.is_suspect() {
-            let why = "RocksDB has met damage, and rewrites no files until the store has found where";
+            let why = "RocksDB detected corruption, and rewrites no files until the damaged data has been located";
             return Err(StorageError::Directory(why.to_owned()));
         }
         let days = self.rocks.unscoured()?;
@@ -71,7 +71,7 @@ impl StoreInner {
         let spared = spared
             .into_iter()
             .filter(|day| self.rocks.has_family(&Partition::new(*day).chunks));
-        let mut left: Vec<String> = spared.map(|day| format!("the day {}", Date(day))).collect();
+        let mut left: Vec<String> = spared.map(|day| format!("partition {}", Date(day))).collect();
         let partitions = sound.into_iter().map(Partition::new);
         let mut names: Vec<String> = partitions.flat_map(|of| [of.chunks, of.index]).collect();
         names.extend([families::WAL, families::EVENTS].map(str::to_owned));
@@ -80,14 +80,14 @@ impl StoreInner {
             false => left.push("hints".to_owned()),
         }
         match self.has_quarantined()? {
-            true => left.push("records of the log that were put aside".to_owned()),
+            true => left.push("quarantined WAL records".to_owned()),
             false => names.push(families::QUARANTINE.to_owned()),
         }
         self.scour(&names)?;
         self.rocks.note_scoured(&days)?;
         let trouble = || {
             format!(
-                "damaged files cannot be rewritten, and may still hold it: {}",
+                "damaged files cannot be rewritten, and may still contain the erased data: {}",
                 left.join(", ")
             )
         };
@@ -109,7 +109,7 @@ impl StoreInner {
             all.filter(|(day, _)| days.contains(day)).collect()
         };
         let before = retired();
-        self.wait_until("a query or a move still reads blocks that were replaced", || {
+        self.wait_until("a query or a transfer is still reading replaced blocks", || {
             self.purge()?;
             // Whoever has taken blocks off the list holds this lock until their chunks are deleted.
             let _commit = self.commit.lock();

@@ -67,7 +67,7 @@ impl HintStore {
         let Some(number) = reserved else {
             self.inner.counters.refused_hints.increment();
             return Err(WriteError::ReadOnly {
-                reason: "hints for nodes that are away take more than --cluster.maxHintBytes".into(),
+                reason: "hints for unreachable nodes exceed --cluster.maxHintBytes".into(),
                 retry_after: RETRY_FULL,
             });
         };
@@ -173,7 +173,7 @@ impl StoreInner {
         let hints = self.rocks.family(families::HINTS)?;
         let found = self.rocks.db().get_pinned_cf(&hints, keys::hint(target, number));
         let read = found.map_err(StorageError::from).and_then(|record| {
-            let record = record.ok_or_else(|| StorageError::corrupt("hint", "it is gone"))?;
+            let record = record.ok_or_else(|| StorageError::corrupt("hint", "not found"))?;
             record::from_bytes(&record)
         });
         match read {
@@ -182,7 +182,7 @@ impl StoreInner {
             Err(e) if e.is_damage() => {
                 if self.hints.unreadable.lock().insert(number) {
                     self.counters.unreadable_hints.increment();
-                    tracing::error!(error = %e, %target, number, "a hint cannot be read; its node stays out of sync");
+                    tracing::error!(error = %e, %target, number, "cannot read a hint; its target node stays out of sync");
                 }
                 Ok(None)
             }

@@ -111,7 +111,7 @@ impl LogMarks {
 }
 
 fn failed(e: std::io::Error) -> StorageError {
-    StorageError::Directory(format!("the log's witness: {e}"))
+    StorageError::Directory(format!("WAL sync marker: {e}"))
 }
 
 #[cfg(test)]

@@ -140,7 +140,7 @@ pub(crate) fn unpack(record: &[u8]) -> Result<(WalHeader, Content<'_>), StorageE
         .ok_or_else(|| corrupt("too short"))?;
     let [version, form, fields @ ..] = header;
     if *version > VERSION {
-        return Err(StorageError::newer("a record of the log", *version, VERSION));
+        return Err(StorageError::newer("a WAL record", *version, VERSION));
     }
     if *version != VERSION {
         return Err(corrupt(&format!("version {version}")));

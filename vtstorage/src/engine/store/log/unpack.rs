@@ -50,7 +50,7 @@ impl Unpacker {
         let size = scratch.decompressor.decompress_to_buffer(payload, &mut scratch.message);
         let outcome = match size.map_err(failed)? {
             size if size == length => Ok(read(&scratch.message)),
-            _ => Err(StorageError::corrupt("message", "its length is another")),
+            _ => Err(StorageError::corrupt("message", "length mismatch")),
         };
         if scratch.message.capacity() > MAX_SCRATCH {
             scratch.message = Vec::new();

@@ -67,13 +67,14 @@ pub(crate) struct Usage<'a> {
 /// Why no day is dropped though too much is used: it would free nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum Useless {
-    #[error("the files of {0} are also in a snapshot, or linked elsewhere: delete what is not needed")]
-    Held(Date),
-    #[error("other files alone take more of the disk than --retention.maxDiskUsagePercent")]
-    Others,
     #[error(
-        "the days that were dropped last have not freed their space: something else holds it, such as a snapshot of the file system"
+        "the files of partition {0} are also in a snapshot or hard-linked elsewhere: delete the snapshots or links \
+         that you do not need"
     )]
+    Held(Date),
+    #[error("other files alone use more of the disk than --retention.maxDiskUsagePercent allows")]
+    Others,
+    #[error("dropping the previous partitions freed no space: something else holds it, such as a file system snapshot")]
     NotFreed,
 }
 

@@ -47,7 +47,7 @@ pub(super) fn load_partition(
     let named = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
         match (keys::name_of(key), keys::seen_of(value)) {
             (Some((tenant, service, name)), Some(seen)) => catalogue.restore(tenant, service, name, seen),
-            _ => tracing::error!(day = %Date(day), "a catalogue entry cannot be read; it is left out"),
+            _ => tracing::error!(day = %Date(day), "skipping an unreadable catalogue entry"),
         }
         Ok(())
     });
@@ -78,7 +78,7 @@ fn index_damage(rocks: &Rocks, damages: &Damages, day: u32, why: StorageError) -
     tracing::error!(
         error = %why,
         day = %Date(day),
-        "the index of a day cannot be read in full; the blocks that were found are served"
+        "cannot read the whole index of a partition; serving the blocks that were found"
     );
     damages.add(Damaged::index(day, &why), None);
     rocks.stop_compactions(day);

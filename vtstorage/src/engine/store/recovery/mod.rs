@@ -110,14 +110,14 @@ fn finish_partitions(rocks: &Rocks, environment: &Environment, is_damaged: bool)
             tracing::warn!(
                 day = %Date(*day),
                 ?state,
-                "kept a day that was recorded as being dropped, as the log is damaged; retention drops it if need be"
+                "kept a partition that was marked for deletion, because the WAL is damaged; retention will drop it if necessary"
             );
             put_state(rocks, *day, PartitionState::Live)?;
         } else {
             tracing::info!(
                 day = %Date(*day),
                 ?state,
-                "removing a day that was half made or half dropped when the process stopped"
+                "removing a partition that was partly created or partly dropped when the process stopped"
             );
             destroy(rocks, &environment.failpoints, *day)?;
         }
@@ -131,7 +131,7 @@ fn finish_partitions(rocks: &Rocks, environment: &Environment, is_damaged: bool)
         rocks.create_family(&partition.chunks)?;
         rocks.create_family(&partition.index)?;
         if recorded.insert(day) {
-            tracing::warn!(day = %Date(day), "found spans of a day that is not recorded; they are served");
+            tracing::warn!(day = %Date(day), "found spans of a partition that has no record; serving them");
             put_state(rocks, day, PartitionState::Live)?;
         }
     }
@@ -172,10 +172,7 @@ fn delete_unowned(rocks: &Rocks) -> Result<(), StorageError> {
         }
     }
     rocks.write(owned)?;
-    tracing::info!(
-        blocks = unowned.len(),
-        "deleting what was written of blocks that were not finished"
-    );
+    tracing::info!(blocks = unowned.len(), "deleting incomplete blocks");
     delete_chunks(rocks, &unowned)
 }
 

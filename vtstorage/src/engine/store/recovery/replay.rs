@@ -92,7 +92,10 @@ impl StoreInner {
         });
         let is_damaged = match scanned {
             Err(why) if why.is_lasting_damage() => {
-                tracing::error!(error = %why, "a file of the log cannot be read; what others have of it is taken");
+                tracing::error!(
+                    error = %why,
+                    "cannot read a WAL file; replaying the records that are readable in other files"
+                );
                 self.rocks.set_compactions(families::WAL, false);
                 replay.find_others()?;
                 true
@@ -100,7 +103,7 @@ impl StoreInner {
             scanned => scanned.map(|()| false)?,
         };
         self.heads.continue_at(replay.next);
-        tracing::info!(batches = replay.batches, spans = replay.spans, "replayed the log");
+        tracing::info!(batches = replay.batches, spans = replay.spans, "replayed the WAL");
         self.miss_quarantined()?;
         Ok(is_damaged)
     }
@@ -115,7 +118,10 @@ impl StoreInner {
         });
         match recalled {
             Err(why) if why.is_lasting_damage() => {
-                tracing::error!(error = %why, "requests of the last hour cannot be read: if clients send them again, they are stored twice");
+                tracing::error!(
+                    error = %why,
+                    "cannot read the request ids of the last hour: if clients retry those requests, they are stored twice"
+                );
                 self.rocks.renew_family(families::SEEN)
             }
             recalled => recalled,
@@ -157,7 +163,7 @@ impl StoreInner {
 
     /// Puts a record aside that cannot be read: it must not keep the rest from being served.
     fn quarantine(&self, sequence: u64, record: &[u8], why: &StorageError) -> Result<(), StorageError> {
-        tracing::error!(error = %why, sequence, "a log record cannot be read; it is put aside");
+        tracing::error!(error = %why, sequence, "quarantining an unreadable WAL record");
         self.counters.quarantined_records.increment();
         let mut batch = WriteBatch::default();
         batch.put_cf(

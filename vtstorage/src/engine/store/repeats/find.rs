@@ -264,7 +264,7 @@ fn column<T>(
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
-    let lacking = || StorageError::corrupt("column", "a span lacks a value that every span has");
+    let lacking = || StorageError::corrupt("column", "a span lacks a required value");
     let Loaded { rows, values } = source.load(&Column::Field(field), &wanted)?.ok_or_else(lacking)?;
     let places = rows.row_numbers(values.len()).enumerate();
     let places = places.filter(|(_, row)| wanted.contains(*row));

@@ -30,7 +30,7 @@ impl StoreInner {
     pub(crate) fn settle(&self, arrived: &HeadBatch, suspects: &Suspects, sameness: Sameness) -> Settled {
         self.counters.repeat_lookups.add(suspects.spans.len() as u64);
         self.try_to_settle(arrived, suspects, sameness).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot tell whether some spans are stored already; if they are, they count twice");
+            tracing::warn!(%error, "cannot check some spans for duplicates; any duplicates will count twice");
             Settled::default()
         })
     }

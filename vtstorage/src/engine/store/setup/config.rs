@@ -12,12 +12,12 @@ const MAX_RECENT_SPANS: usize = 1_000_000_000;
 /// from them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum WalSync {
-    /// What was acknowledged since the last sync, which begins a second after the one before has ended.
+    /// Can lose spans acknowledged since the last sync. A sync starts one second after the previous one ends.
     #[default]
     Interval,
-    /// Nothing: a batch is acknowledged after an fsync, which all waiting batches share.
+    /// Loses nothing: a batch is acknowledged after an fsync, which all waiting batches share.
     Always,
-    /// Whatever the operating system had not written back.
+    /// Can lose whatever the operating system has not yet written to disk.
     Off,
 }
 
@@ -29,8 +29,9 @@ pub struct StorageConfig {
     pub storage_data_path: PathBuf,
 
     /// How long spans are kept, at least one day. A number without a unit means months. A longer period takes effect at
-    /// the next start, in a cluster for all storage nodes. A shorter one would delete spans: it waits until you accept
-    /// it with `vtctl settings`. Without this flag, a store that exists keeps spans for as long as before
+    /// the next start, in a cluster for all storage nodes. A shorter period would delete spans, so it takes effect only
+    /// after you confirm it with `vtctl settings`. Without this flag, an existing deployment keeps its current
+    /// retention
     #[arg(long = "retentionPeriod", default_value = "7d", value_parser = Period::parse_months)]
     pub retention_period: Period,
 
@@ -38,9 +39,9 @@ pub struct StorageConfig {
     #[arg(skip = true)]
     pub retention_is_given: bool,
 
-    /// How long days stay in the bin: they are out of sight but still on the disk, so that a longer retention brings them
-    /// back. Only the time counts in which the program runs. They are deleted earlier if their space is needed. In a
-    /// cluster, the longest value among the storage nodes applies. 0: delete at once
+    /// How long deleted partitions stay in the trash. They are hidden from queries but remain on disk, so a longer
+    /// retention restores them. Only time during which the process runs is counted. They are deleted earlier if their
+    /// disk space is needed. In a cluster, the longest value among the storage nodes applies. 0: delete immediately
     #[arg(long = "retention.binPeriod", default_value = "12h")]
     pub retention_bin_period: Period,
 
@@ -48,30 +49,30 @@ pub struct StorageConfig {
     #[arg(long = "futureRetention", default_value = "2d")]
     pub future_retention: Period,
 
-    /// Delete the oldest day while the stored spans take more disk space than this. The two newest days are never
-    /// deleted, nor days that a snapshot still holds, because that would free nothing. A limit that is new and already
-    /// exceeded deletes nothing until an operator accepts it (`vtctl settings`). 0: no limit. Cannot be combined with
-    /// --retention.maxDiskUsagePercent
+    /// Delete the oldest daily partition while the stored spans use more disk space than this. The two newest
+    /// partitions are never deleted. Neither are partitions that a snapshot still holds, because that would free no
+    /// space. A new limit that is already exceeded deletes nothing until you confirm it with `vtctl settings`. 0: no
+    /// limit. Cannot be combined with --retention.maxDiskUsagePercent
     #[arg(long = "retention.maxDiskSpaceUsageBytes", default_value = "0")]
     pub retention_max_disk_space_usage_bytes: ByteSize,
 
-    /// Delete the oldest day while more than this percentage of the disk is in use. The two newest days are never
-    /// deleted, nor days that a snapshot still holds, because that would free nothing. No day is deleted if files of
-    /// other programs alone exceed the limit, nor in a cluster for files that one host alone has. A limit that is new and
-    /// already exceeded deletes nothing until an operator accepts it (`vtctl settings`). 0: no limit. Cannot be combined
-    /// with --retention.maxDiskSpaceUsageBytes
+    /// Delete the oldest daily partition while more than this percentage of the disk is in use. The two newest
+    /// partitions are never deleted. Neither are partitions that a snapshot still holds, because that would free no
+    /// space. Nothing is deleted if unrelated files alone exceed the limit or, in a cluster, because of files that
+    /// exist on only one host. A new limit that is already exceeded deletes nothing until you confirm it with `vtctl
+    /// settings`. 0: no limit. Cannot be combined with --retention.maxDiskSpaceUsageBytes
     #[arg(long = "retention.maxDiskUsagePercent", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub retention_max_disk_usage_percent: u8,
 
-    /// The node refuses writes when free disk space, minus what unflushed spans will need, is below this
+    /// The node rejects writes when free disk space, minus the space that unflushed spans will need, is below this
     #[arg(long = "storage.minFreeDiskSpaceBytes", default_value = "10MB")]
     pub storage_min_free_disk_space_bytes: ByteSize,
 
-    /// When the write-ahead log is synced to disk. This decides how many acknowledged spans a power cut or a crash of
-    /// the operating system can take. interval: each second, so about the last second is lost. always: before each
-    /// answer, so nothing is lost. off: when the operating system does it, mostly within half a minute. Killing the
-    /// process loses nothing in any mode. A node of a cluster fetches what it has lost from nodes with other copies,
-    /// unless the power failed for all of them at the same time
+    /// When the write-ahead log (WAL) is synced to disk. This determines how many acknowledged spans a power failure or
+    /// an operating system crash can lose. interval: every second, so about the last second is lost. always: before
+    /// each response, so nothing is lost. off: left to the operating system, usually within 30 seconds. Killing the
+    /// process loses nothing in any mode. In a cluster, a node fetches lost spans from the other replicas, unless all
+    /// of them lost power at the same time
     #[arg(long = "storage.walSync", value_enum, default_value_t = WalSync::Interval)]
     pub storage_wal_sync: WalSync,
 
@@ -80,35 +81,37 @@ pub struct StorageConfig {
     #[arg(long = "storage.flushInterval", default_value = "5m")]
     pub storage_flush_interval: Period,
 
-    /// Memory for spans that are not in a block yet. At half of it, they are written to disk as blocks. When it is
-    /// full, writes have to wait, and are refused if that takes too long
+    /// Memory for spans that are not in a block yet. When it is half full, they are flushed to disk as blocks. When it
+    /// is full, writes wait, and are rejected if the wait is too long
     #[arg(long = "storage.maxHeadBytes", default_value = "80MiB")]
     pub storage_max_head_bytes: ByteSize,
 
-    /// Number of recent requests to remember, so that a request that a client sends again is stored only once. A
-    /// request is remembered for an hour, or for less if there are more than this
+    /// Number of recent requests to remember, so that a request that a client retries is stored only once. A request is
+    /// remembered for an hour, or for less if this limit is reached
     #[arg(long = "storage.maxSeenRequests", default_value_t = 1_000_000)]
     pub storage_max_seen_requests: usize,
 
-    /// Number of recent spans to remember, in 7 bytes each, so that a span that comes again is noticed without reading the disk.
-    /// Spans that start as early as forgotten ones are looked up there, which is as exact and costs more CPU
+    /// Number of recent spans to remember, at 7 bytes each, so that duplicates are detected without reading the disk.
+    /// Spans that start as early as evicted ones are looked up on disk, which is equally exact but uses more CPU
     #[arg(long = "storage.maxRecentSpans", default_value_t = 3_000_000)]
     pub storage_max_recent_spans: usize,
 
-    /// Maximum time that gen_ai.* events, sent as log records, wait for their span. Then they are dropped. A restart begins it anew
+    /// Maximum time that gen_ai.* events, sent as log records, wait for their span before they are dropped. A restart
+    /// resets the timer
     #[arg(long = "storage.maxEventWait", default_value = "1h")]
     pub storage_max_event_wait: Period,
 
-    /// Disk space for such events that wait. Beyond it, the oldest of the tenant that has most are dropped
+    /// Maximum disk space for gen_ai.* events that wait for their span. Above it, the oldest events of the tenant with
+    /// the most are dropped
     #[arg(long = "storage.maxWaitingEventBytes", default_value = "256MiB")]
     pub storage_max_waiting_event_bytes: ByteSize,
 
-    /// Number of days that spans can be written to at the same time
+    /// Maximum number of daily partitions that are open for writing at the same time
     #[arg(long = "storage.maxOpenPartitions", default_value_t = 8)]
     pub storage_max_open_partitions: usize,
 
-    /// Memory for caching parts of blocks in their stored, compressed form. `auto`: 1/32 of the available memory, which is
-    /// that of the machine or the limit of the container. With `auto`, all four caches together take at most a quarter of it
+    /// Memory for caching parts of blocks in their stored, compressed form. `auto`: 1/32 of the available memory (the
+    /// machine's memory or the container's limit). With `auto`, all four caches together use at most a quarter of it
     #[arg(long = "storage.cacheBytes", default_value_t = CacheSize::Auto)]
     pub storage_cache_bytes: CacheSize,
 
@@ -137,8 +140,8 @@ pub struct StorageConfig {
     #[arg(long = "storage.maxColumnsPerBlock", default_value_t = 1_024, value_parser = columns)]
     pub storage_max_columns_per_block: usize,
 
-    /// How many bytes of stored data are checked for damage per second, so that damage is found before a query meets
-    /// it. 0: no checks
+    /// Rate, in bytes per second, at which stored data is checked for corruption in the background, so that damage is
+    /// found before a query reads it. 0: no checks
     #[arg(long = "storage.scrubBytesPerSecond", default_value = "4MiB")]
     pub storage_scrub_bytes_per_second: ByteSize,
 
@@ -146,10 +149,10 @@ pub struct StorageConfig {
     #[arg(long = "storage.queryThreads", default_value_t = 0)]
     pub storage_query_threads: usize,
 
-    /// How far before and after a matching span a query looks for the other spans of its trace, to evaluate conditions on
-    /// whole traces and to summarize the traces that it finds. Results are exact for traces whose spans all start within
-    /// this time. Reading a trace by id, retention rules and erasures always see all of its spans. 0: look on all stored
-    /// days, so that the cost of these queries grows with the retention
+    /// How far before and after a matching span a query looks for the other spans of its trace, to evaluate conditions
+    /// on whole traces and to summarize the traces that it finds. Results are exact for traces whose spans all start
+    /// within this time. Lookups by trace id, retention rules and erasures always see all spans of a trace. 0: search
+    /// all partitions, so the cost of these queries grows with the retention
     #[arg(long = "storage.maxTraceDuration", default_value = "1d")]
     pub storage_max_trace_duration: Period,
 
@@ -183,18 +186,18 @@ impl StorageConfig {
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.retention_period < Period::from_days(1) {
             return Err(format!(
-                "--retentionPeriod={} is less than a day",
+                "--retentionPeriod={} is less than the minimum of one day",
                 self.retention_period
             ));
         }
         if self.retention_max_disk_space_usage_bytes.bytes() > 0 && self.retention_max_disk_usage_percent > 0 {
             return Err(
-                "--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent exclude each other".into(),
+                "--retention.maxDiskSpaceUsageBytes and --retention.maxDiskUsagePercent are mutually exclusive".into(),
             );
         }
         if self.storage_max_recent_spans > MAX_RECENT_SPANS {
             return Err(format!(
-                "--storage.maxRecentSpans is at most {MAX_RECENT_SPANS}, which takes 7 GB of memory"
+                "--storage.maxRecentSpans must be at most {MAX_RECENT_SPANS}, which uses 7 GB of memory"
             ));
         }
         Ok(())

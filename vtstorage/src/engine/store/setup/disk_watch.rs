@@ -57,7 +57,7 @@ pub struct SilentDisk {
 impl fmt::Display for SilentDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (path, seconds) = (self.path.display(), self.since.as_secs());
-        write!(f, "the disk of {path} has not answered for {seconds} s")
+        write!(f, "the disk of {path} has not responded for {seconds} s")
     }
 }
 
@@ -88,7 +88,8 @@ impl DiskWatch {
     fn start_at(pace: Pace, path: &Path, write: impl FnMut() + Send + 'static) -> io::Result<Self> {
         metrics::describe_gauge!(
             "vt_disk_wait_seconds",
-            "How long the disk of --storageDataPath takes for a small write: the last one, or the one under way if that takes longer"
+            "Latency of a small probe write to the disk of --storageDataPath: the last write, or the current one if \
+             it is taking longer"
         );
         let pulse = Arc::<Pulse>::default();
         let (writer, watcher) = (Arc::downgrade(&pulse), Arc::downgrade(&pulse));
@@ -119,7 +120,7 @@ impl DiskWatch {
             tracing::error!(
                 path = %path.display(),
                 seconds = pulse.waits().as_secs(),
-                "the disk does not answer: this process ends without closing its store"
+                "the disk is not responding: exiting without a clean shutdown of the storage engine"
             );
             end_at_once(1)
         };
@@ -150,7 +151,7 @@ fn write(path: &Path, file: &mut Option<File>) {
     if let Some(file) = file {
         let written = file.write_all_at(TEXT, 0).and_then(|()| file.sync_data());
         if let Err(error) = written {
-            tracing::debug!(%error, path = %path.display(), "the disk refuses a write");
+            tracing::debug!(%error, path = %path.display(), "a probe write to the disk failed");
         }
     }
 }
@@ -178,12 +179,12 @@ fn watch(pulse: &Weak<Pulse>, pace: Pace, path: &Path) {
             tracing::error!(
                 %path,
                 seconds = waits.as_secs(),
-                "the disk does not answer: this node can store nothing until it does. Check the disk, or the server of a network \
-                 volume (dmesg shows its errors). Starting this node again does not help"
+                "the disk is not responding: this node cannot store data until it recovers. Check the disk, or the \
+                 server of a network volume (dmesg shows its errors). Restarting this node does not help"
             );
         }
         if waits < pace.longest && !silent.is_zero() {
-            tracing::warn!(%path, seconds = silent.as_secs(), "the disk answers again");
+            tracing::warn!(%path, seconds = silent.as_secs(), "the disk is responding again");
         }
         silent = if waits < pace.longest { Duration::ZERO } else { waits };
         thread::sleep(pace.look);

@@ -125,7 +125,7 @@ impl Failpoints {
             .map_err(|_| format!("expected a number of hits, got {hits:?}"))?;
         let point = Failpoint::KNOWN.iter().find(|point| point.name() == name);
         let known = || Failpoint::KNOWN.iter().map(|p| p.name()).collect::<Vec<_>>().join(", ");
-        let point = *point.ok_or_else(|| format!("no failpoint {name:?}; there are: {}", known()))?;
+        let point = *point.ok_or_else(|| format!("unknown failpoint {name:?}; expected one of: {}", known()))?;
         Ok(Self::armed(point, hits, Action::Abort))
     }
 

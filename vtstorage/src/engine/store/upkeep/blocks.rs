@@ -207,7 +207,10 @@ impl StoreInner {
         }
         let blocks = blocks.iter().map(|block| (block.day, block.id)).collect::<Vec<_>>();
         if let Err(e) = delete_chunks(&self.rocks, &blocks) {
-            tracing::warn!(error = %e, "cannot delete what an interrupted write of blocks has left; the next start does");
+            tracing::warn!(
+                error = %e,
+                "cannot delete the remains of an interrupted block write; they will be deleted at the next start"
+            );
         }
     }
 

@@ -78,8 +78,8 @@ impl StoreInner {
             tracing::warn!(
                 clock = %Date(day),
                 today = %Date(today),
-                "this machine's clock is days away from the day that age is counted from: one of them is wrong, and spans are \
-                 deleted by the latter only. See VtClockJumped in docs/runbooks.md"
+                "this machine's clock differs by days from the reference date for retention: one of them is wrong. \
+                 Only the reference date decides which spans are deleted. See VtClockJumped in docs/runbooks.md"
             );
         }
         Ok(())

@@ -46,7 +46,7 @@ impl StoreInner {
             if head.is_some() && self.rocks.is_full() {
                 // Each attempt would encode the spans for nothing.
                 self.flushes
-                    .fail(StorageError::Full("spans wait to be written as blocks".into()));
+                    .fail(StorageError::Full("spans are waiting to be flushed to blocks".into()));
             }
             let outcome = match head.filter(|_| !self.rocks.is_full()) {
                 Some(head) => self.flush_head(&head),
@@ -59,7 +59,7 @@ impl StoreInner {
             };
             if let Err(e) = outcome {
                 let stopped = matches!(e, StorageError::Failpoint(_));
-                tracing::error!(error = %e, "cannot write spans as blocks; trying again");
+                tracing::error!(error = %e, "cannot flush spans to blocks; retrying");
                 self.counters.flush_failures.increment();
                 self.flushes.fail(e);
                 if stopped {

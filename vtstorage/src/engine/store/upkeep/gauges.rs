@@ -16,32 +16,33 @@ pub(crate) fn describe() {
     );
     metrics::describe_gauge!(
         "vt_rocksdb_background_errors",
-        "Flushes and compactions of RocksDB that failed since the start"
+        "Failed RocksDB flushes and compactions since the process started"
     );
     metrics::describe_gauge!(
         "vt_rocksdb_writes_stopped",
-        "1 while RocksDB lets writers wait until its flushes or compactions have caught up"
+        "1 while RocksDB stalls writes until its flushes or compactions catch up"
     );
     metrics::describe_gauge!(
         "vt_rocksdb_delayed_write_bytes_per_second",
-        "The rate to which RocksDB slows writers down because compactions are behind; 0 while it does not"
+        "Rate to which RocksDB throttles writes because compactions are behind; 0 when it does not throttle"
     );
     metrics::describe_gauge!(
         "vt_clock_ahead_seconds",
-        "How far this machine's clock is ahead of the day that the age of spans is counted from, in whole days; less than 0 if behind"
+        "How far this machine's clock is ahead of the reference date for retention, in steps of whole days; negative if behind"
     );
     metrics::describe_gauge!(
         "vt_retention_blocked",
-        "1 while more disk space is used than the --retention flags allow, and dropping old days would free none"
+        "1 while disk usage exceeds the --retention flags and dropping old partitions would free no space"
     );
     metrics::gauge!("vt_retention_blocked").set(0.0);
     metrics::describe_gauge!(
         "vt_retention_disk_limit_used_ratio",
-        "How much of the disk space is used that the --retention.maxDisk flags allow: above 1 the oldest days are deleted. 0 without a limit"
+        "Disk usage as a fraction of the --retention.maxDisk limit: above 1, the oldest partitions are deleted. 0 \
+         without a limit"
     );
     metrics::describe_gauge!(
         "vt_retention_limit_waiting",
-        "1 while a --retention.maxDisk flag that is new and exceeded waits until an operator accepts that it deletes days"
+        "1 while a new --retention.maxDisk limit is already exceeded and needs confirmation before it deletes partitions"
     );
     // Until the first round of retention.
     metrics::gauge!("vt_retention_disk_limit_used_ratio").set(0.0);
@@ -51,12 +52,13 @@ pub(crate) fn describe() {
 fn describe_bin() {
     metrics::describe_gauge!(
         "vt_bin_spans",
-        "Spans in the bin: of days that are no longer shown, and that a longer retention would bring back"
+        "Spans in the trash: they are hidden from queries, and a longer retention would restore them"
     );
-    metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the days in the bin");
+    metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the partitions in the trash");
     metrics::describe_gauge!(
         "vt_bin_deadline_timestamp_seconds",
-        "When the first spans in the bin are deleted, unless their space is needed before; 0 while it has none"
+        "Time when the first spans in the trash will be deleted, unless their disk space is needed earlier; 0 if the \
+         trash is empty"
     );
 }
 
@@ -157,31 +159,34 @@ impl StoreInner {
 /// Those that [`StoreInner::publish`] sets.
 fn describe_gauges() {
     for (name, help) in [
-        ("vt_partitions", "Days that the node holds spans of, also in the bin"),
-        ("vt_storage_blocks", "Blocks on disk; merges make fewer of them"),
+        (
+            "vt_partitions",
+            "Daily partitions on this node, including those in the trash",
+        ),
+        ("vt_storage_blocks", "Blocks on disk; merges reduce their number"),
         ("vt_storage_rows", "Spans on disk, in blocks"),
         (
             "vt_head_spans",
             "Spans in memory and in the write-ahead log that are not in a block yet",
         ),
-        ("vt_head_bytes", "Memory of spans that are not in a block yet"),
+        ("vt_head_bytes", "Memory used by spans that are not in a block yet"),
         (
             "vt_wal_bytes",
             "Size of the write-ahead log of spans that are not in a block yet",
         ),
         (
             "vt_header_bytes",
-            "Memory of what is known of each block, such as its times and tenants",
+            "Memory used by block metadata, such as time ranges and tenants",
         ),
         ("vt_memtable_bytes", "Memory of RocksDB's write buffers"),
         ("vt_cache_bytes", "Memory of cached parts of blocks"),
         (
             "vt_seen_requests",
-            "Requests of the last hour that are known, so that a client's retry is not stored twice",
+            "Requests of the last hour that are remembered, so that a client's retry is not stored twice",
         ),
         (
             "vt_damaged_blocks",
-            "Parts of the store that cannot be read; queries miss them until replicas have sent them again",
+            "Unreadable parts of the stored data; queries omit them until they are repaired from replicas",
         ),
         (
             "vt_free_disk_space_bytes",
@@ -190,26 +195,26 @@ fn describe_gauges() {
         ("vt_total_disk_space_bytes", "Size of the disk of --storageDataPath"),
         (
             "vt_storage_is_read_only",
-            "1 while writes are refused because the disk is nearly full (--storage.minFreeDiskSpaceBytes)",
+            "1 while writes are rejected because the disk is nearly full (--storage.minFreeDiskSpaceBytes)",
         ),
         (
             "vt_data_size_bytes",
-            "Size on disk: type storage is the spans, type indexdb what finds them",
+            "Size on disk: type storage is the spans, type indexdb is their indexes",
         ),
-        ("vt_hints", "Writes kept here for a node that was away, by node"),
         (
-            "vt_hint_bytes",
-            "Size of the writes kept here for a node that was away, by node",
+            "vt_hints",
+            "Hints (writes stored here for a node that was unreachable), by target node",
         ),
+        ("vt_hint_bytes", "Size of the hints stored here, by target node"),
         (
             "vt_hint_age_seconds",
-            "Age of the oldest write kept here for a node that was away, by node",
+            "Age of the oldest hint stored here, by target node",
         ),
-        ("vt_active_merges", "Merges of blocks that run"),
-        ("vt_pending_merges", "Merges of blocks that wait for their turn"),
+        ("vt_active_merges", "Block merges in progress"),
+        ("vt_pending_merges", "Queued block merges"),
         (
             "vt_scrub_progress_ratio",
-            "How much of the store the present search for damage has read, from 0 to 1",
+            "Progress of the current scrub (corruption check), from 0 to 1",
         ),
     ] {
         metrics::describe_gauge!(name, help);

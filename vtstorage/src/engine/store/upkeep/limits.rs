@@ -117,7 +117,8 @@ impl StoreInner {
                 limit = limit.flag,
                 days = limit.days,
                 until = days.last().map(|day| Date(*day).to_string()),
-                "this limit is new and exceeded: nothing is deleted for it until an operator accepts it (`vtctl settings` says how)"
+                "this new limit is already exceeded: it deletes nothing until you confirm it (`vtctl settings` shows \
+                 the command)"
             );
         }
         Ok(())

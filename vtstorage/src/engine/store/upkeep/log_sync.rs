@@ -18,7 +18,7 @@ impl StoreInner {
                 (marked, writes) = (Instant::now(), self.syncer.writes());
             }
             if let Err(e) = self.sync_log(is_due) {
-                tracing::error!(error = %e, "cannot write the log through to the disk: a power cut may take acknowledged spans");
+                tracing::error!(error = %e, "cannot sync the WAL to disk: a power failure may lose acknowledged spans");
                 self.counters.sync_failures.increment();
             }
         }

@@ -61,7 +61,7 @@ impl StoreInner {
                 None => self.check_disk().map(|_| ()),
             };
             if let Err(e) = outcome {
-                tracing::error!(error = %e, "a round of maintenance failed (retention, free space); it is tried again");
+                tracing::error!(error = %e, "periodic maintenance (retention, free disk space) failed; retrying");
                 if matches!(e, StorageError::Failpoint(_)) {
                     return;
                 }
@@ -121,7 +121,10 @@ impl StoreInner {
             // A compaction has met a damaged file: the next start leaves it alone and looks for it.
             self.damages.set_suspect(true);
         }
-        tracing::error!(error = %why, "RocksDB takes no more writes until it is opened anew: this process has to end and be started again");
+        tracing::error!(
+            error = %why,
+            "RocksDB accepts no more writes until it is reopened: this process must exit and be restarted"
+        );
         self.failure.send_replace(Some(why.clone()));
     }
 
@@ -145,12 +148,12 @@ impl StoreInner {
             (false, true) => tracing::warn!(
                 free_bytes = space.free,
                 floor_bytes = floor,
-                "the disk is nearly full: this node refuses writes"
+                "the disk is nearly full: this node rejects writes"
             ),
             (true, false) => {
                 tracing::info!(
                     free_bytes = space.free,
-                    "the disk has space again: this node takes writes"
+                    "the disk has free space again: this node accepts writes"
                 );
             }
             _ => {}

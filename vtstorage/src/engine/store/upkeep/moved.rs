@@ -8,7 +8,7 @@ use rocksdb::WriteBatch;
 use serde::{Deserialize, Serialize};
 
 const FORMAT: u8 = 1;
-const WHAT: &str = "the record of the days in the bucket";
+const WHAT: &str = "the record of partitions in the bucket";
 
 #[derive(Serialize, Deserialize)]
 struct Record<D> {

@@ -50,7 +50,7 @@ impl StoreInner {
         let first = self.first_day_on_disk();
         let days: Vec<u32> = self.heads.partitions().range(..first).map(|(day, _)| *day).collect();
         for day in days {
-            tracing::info!(day = %Date(day), "dropping a day: it is no longer kept on the disk");
+            tracing::info!(day = %Date(day), "dropping a partition that is no longer retained on disk");
             self.drop_day(day)?;
         }
         // Also of days without files here: they were given up to be fetched anew, or dropped when the process was stopped.
@@ -113,7 +113,10 @@ impl StoreInner {
             }
         }
         if let Some(before) = bin_before.filter(|before| *before != self.retention_floor.bin_needed_before()) {
-            tracing::warn!(before = %Date(before), free_bytes = disk.free, "deleting days in the bin before their time: their space is needed");
+            tracing::warn!(
+                before = %Date(before), free_bytes = disk.free,
+                "deleting partitions from the trash early: their disk space is needed"
+            );
         }
         if self.retention_floor.is_agreed() {
             let first_day = shown.last().map(|last| last.saturating_add(1));
@@ -134,8 +137,8 @@ impl StoreInner {
         if is_beyond_limit {
             metrics::gauge!("vt_retention_blocked").set(1.0);
             tracing::warn!(
-                "more disk space is used than the flags allow, and no day is deleted for it while days move to a bucket: \
-                 lower --bucket.after"
+                "disk usage exceeds the configured limit, but the limit deletes no partitions while tiered storage is \
+                 in use: lower --bucket.after"
             );
         }
     }
@@ -167,7 +170,7 @@ impl StoreInner {
             tracing::warn!(
                 day = %Date(*day),
                 free_bytes = disk.free,
-                "deleting the spans of a day before their time: more disk space is used than {} allows",
+                "deleting a partition before its retention ends: disk usage exceeds {}",
                 bounds.flag()
             );
         }
@@ -204,7 +207,8 @@ impl StoreInner {
                 oldest,
                 limit = bounds.as_flag(),
                 free_bytes = usage.disk.free,
-                "spans will soon take all the disk space that they may: then the oldest day is deleted before its time"
+                "spans will soon reach the disk usage limit: the oldest partition will then be deleted before its \
+                 retention ends"
             );
         }
     }
@@ -213,7 +217,7 @@ impl StoreInner {
         metrics::gauge!("vt_retention_blocked").set(f64::from(u8::from(why.is_some())));
         let is_news = self.space.lock().note(why);
         if let Some(why) = why.filter(|_| is_news) {
-            tracing::warn!(%why, "more disk space is used than the flags allow, and dropping old days would free none");
+            tracing::warn!(%why, "disk usage exceeds the configured limit, and dropping old partitions would free no space");
         }
     }
 

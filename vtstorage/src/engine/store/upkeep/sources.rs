@@ -83,10 +83,7 @@ impl Sources {
         batch: SpanBatch,
     ) -> Result<(), StorageError> {
         if batch.rows.len() != rows.len() {
-            return Err(StorageError::corrupt(
-                "batch",
-                "spans were lost while they were changed",
-            ));
+            return Err(StorageError::corrupt("batch", "spans were lost during a rewrite"));
         }
         let origin = Origin {
             superseded: block.superseded.clone(),

@@ -12,7 +12,7 @@ use common::query::usage::Used;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const PURPOSE: &str = "writing spans for a trial";
+const PURPOSE: &str = "estimating the stored size of spans";
 
 /// Spans of one day on their way into blocks that nobody stores.
 pub struct DryWrite<'a> {

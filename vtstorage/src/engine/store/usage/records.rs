@@ -25,7 +25,7 @@ const REST: u32 = 3;
 
 fn warn_of(outcome: Result<(), StorageError>) {
     if let Err(error) = outcome {
-        tracing::warn!(%error, "the records of the CPU time of queries cannot be read or written");
+        tracing::warn!(%error, "cannot read or write the records of query CPU time");
     }
 }
 
@@ -49,7 +49,7 @@ impl StoreInner {
                     let since = Instant::now();
                     if let Err(error) = self.record_weights(day, id) {
                         // Mostly it was merged meanwhile. Damage is for queries and the scrub to report.
-                        tracing::debug!(%error, block = id.0, "a block was not weighed");
+                        tracing::debug!(%error, block = id.0, "cannot compute the size breakdown of a block");
                     }
                     since.elapsed() * if id < first_new { REST } else { 0 }
                 }

@@ -115,7 +115,7 @@ impl StoreInner {
         self.ensure_open()?;
         if self.read_only.load(Ordering::Relaxed) {
             let floor = self.config.storage_min_free_disk_space_bytes;
-            let reason = format!("less than {floor} are free on the disk (--storage.minFreeDiskSpaceBytes)");
+            let reason = format!("free disk space is below {floor} (--storage.minFreeDiskSpaceBytes)");
             return Err(WriteError::ReadOnly {
                 reason,
                 retry_after: RETRY_READ_ONLY,
@@ -148,7 +148,7 @@ impl StoreInner {
     fn overloaded(&self) -> WriteError {
         self.counters.overloaded_writes.increment();
         let reason =
-            "spans arrive faster than the disk takes them, and the memory for them is full (--storage.maxHeadBytes)"
+            "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)"
                 .into();
         WriteError::Overloaded {
             reason,
@@ -239,7 +239,10 @@ impl StoreInner {
             match self.put_joined(joined, doors, now) {
                 Ok(bytes) => settled.wal_bytes += bytes,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot store spans that came in parts as one; each part counts");
+                    tracing::warn!(
+                        %error,
+                        "cannot merge the parts of spans that arrived in several parts; each part counts as a span"
+                    );
                     return Settled::default();
                 }
             }

@@ -113,7 +113,7 @@ impl StoreInner {
             true => self.unpacker.read(&write.payload, length, read).map_err(invalid),
             false if write.payload.len() == length => Ok(read(&write.payload)),
             false => Err(WriteError::Invalid(
-                "the message has another length than it says".into(),
+                "the message length differs from its declared length".into(),
             )),
         }
     }
@@ -159,7 +159,7 @@ impl StoreInner {
         {
             true => Ok(HeadBatch::new(batch)),
             false => Err(WriteError::Invalid(
-                "a span lies in a slot that the message does not name".into(),
+                "a span belongs to a slot that the message does not list".into(),
             )),
         }
     }
@@ -177,7 +177,8 @@ impl StoreInner {
         let behind = self.now().latest.day().saturating_sub(now.day());
         if newest < first && newest.saturating_add(behind) >= first {
             return Err(WriteError::Unavailable(format!(
-                "spans of {} are too old by the cluster's day, but not by this node's clock, which is {behind} days behind",
+                "spans of {} have expired by the cluster's reference date, but not by this node's clock, which is \
+                 {behind} days behind",
                 Date(newest)
             )));
         }
@@ -205,7 +206,9 @@ fn check(write: &ReplicaWrite) -> Result<(), WriteError> {
     if sum == u64::from(write.length) {
         Ok(())
     } else {
-        Err(WriteError::Invalid("the parts of the message are not all of it".into()))
+        Err(WriteError::Invalid(
+            "the parts of the message do not add up to its length".into(),
+        ))
     }
 }
 

@@ -36,7 +36,7 @@ const PURPOSE: &str = "counting usage";
 
 /// The groups of the answer, and how much memory was reserved for them.
 pub(in crate::leaf) fn answer(query: &Arc<Query>, what: &UsageQuery) -> Result<(Groups, usize), StorageError> {
-    let no_meter = || QueryError::Invalid("this store does not tell its usage".into());
+    let no_meter = || QueryError::Invalid("this storage backend does not report usage".into());
     let meter = query.meter.as_ref().ok_or_else(no_meter)?;
     let mut groups = what.empty_groups();
     match what {

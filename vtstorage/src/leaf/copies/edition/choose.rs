@@ -102,7 +102,7 @@ impl Chooser {
         // A row that nobody has judged would be deleted with the whole edition.
         match traces.values().map(Vec::len).sum::<usize>() == want.count() as usize {
             true => Ok(traces),
-            false => Err(StorageError::corrupt("block", "a span is of no trace")),
+            false => Err(StorageError::corrupt("block", "a span has no trace")),
         }
     }
 

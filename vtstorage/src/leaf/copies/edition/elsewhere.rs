@@ -39,7 +39,7 @@ impl Leaf<'_> {
                 }
                 let failed = |why: &dyn std::fmt::Display| {
                     QueryError::Storage(format!(
-                        "rule {:?} cannot be judged for tenant {tenant}: {why}",
+                        "cannot evaluate rule {:?} for tenant {tenant}: {why}",
                         rule.name
                     ))
                 };
@@ -104,7 +104,7 @@ fn traces_of(rows: &mut BlockRows<'_>, tenant: TenantId) -> Result<Vec<(TraceId,
     // A row that nobody has judged would be deleted with the whole edition.
     match traces.iter().map(|(_, run)| run.len()).sum::<usize>() == own.len() {
         true => Ok(traces),
-        false => Err(StorageError::corrupt("block", "a span is of no trace")),
+        false => Err(StorageError::corrupt("block", "a span has no trace")),
     }
 }
 
@@ -115,6 +115,9 @@ fn with_weight(batch: SpanBatch, weight: u32, epoch: Epoch) -> Result<SpanBatch,
     let with = SpanBatch::decode(batch.tenant, epoch, weighted(&batch, weight)?, DecodeLimits::default())?;
     match with.rows.len() == batch.rows.len() {
         true => Ok(with),
-        false => Err(StorageError::corrupt("edition", "a span was lost as it got its weight")),
+        false => Err(StorageError::corrupt(
+            "downsampled copy",
+            "a span was lost while its sampling weight was set",
+        )),
     }
 }

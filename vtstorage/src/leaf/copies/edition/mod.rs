@@ -95,7 +95,10 @@ impl Leaf<'_> {
     fn sound_view(self, sight: Sight, range: TimeRange) -> Result<View, StorageError> {
         let (view, lacks) = self.0.view_for(sight, range, None);
         if lacks {
-            return Err(StorageError::corrupt("store", "the day or one beside it is damaged"));
+            return Err(StorageError::corrupt(
+                "store",
+                "the partition or an adjacent one is damaged",
+            ));
         }
         // A late event has been joined to a span, which only a head has now.
         let is_within = |head: &HeadBatch| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start));
@@ -103,7 +106,10 @@ impl Leaf<'_> {
             .batches()
             .any(|head| !head.batch.epoch.is_thinned() && is_within(head))
         {
-            true => Err(StorageError::corrupt("edition", "a span has changed meanwhile")),
+            true => Err(StorageError::corrupt(
+                "downsampled copy",
+                "a span changed during downsampling",
+            )),
             false => Ok(view.of_days(range)),
         }
     }
@@ -195,8 +201,8 @@ impl Leaf<'_> {
         match background::done(read).await? == *chosen {
             true => Ok(()),
             false => Err(StorageError::corrupt(
-                "edition",
-                "what was stored is not what was chosen",
+                "downsampled copy",
+                "the stored spans differ from the selected spans",
             )),
         }
     }
@@ -206,7 +212,7 @@ impl EditionOrder<'_> {
     fn ensure_wanted(&self) -> Result<(), WriteError> {
         match (self.is_wanted)() {
             true => Ok(()),
-            false => Err(WriteError::Unavailable("the attempt was given up".to_owned())),
+            false => Err(WriteError::Unavailable("the attempt was aborted".to_owned())),
         }
     }
 }

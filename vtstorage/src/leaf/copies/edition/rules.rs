@@ -43,7 +43,7 @@ impl Leaf<'_> {
                 };
                 let begun = Instant::now();
                 let searched = self.add_found(plan, view, extent, &mut found).await;
-                let failed = |why| format!("rule {:?} cannot be judged for tenant {tenant}: {why}", rule.name);
+                let failed = |why| format!("cannot evaluate rule {:?} for tenant {tenant}: {why}", rule.name);
                 searched.map_err(|why| WriteError::Unavailable(failed(why)))?;
                 self.rest_after(begun).await?;
             }
@@ -58,7 +58,9 @@ impl Leaf<'_> {
         let query = Query::new(plan, context.clone(), view.clone(), index, pool)?;
         add_traces(query.restrict(extent.clone(), damage.clone()), all).await?;
         match damage.is_found() {
-            true => Err(QueryError::Unavailable("some of the day cannot be read".to_owned())),
+            true => Err(QueryError::Unavailable(
+                "part of the partition cannot be read".to_owned(),
+            )),
             false => Ok(()),
         }
     }

@@ -104,7 +104,7 @@ impl StoreInner {
         if let Err(why) = &recalled
             && why.is_lasting_damage()
         {
-            tracing::error!(error = %why, "gen_ai.* events that waited for their spans cannot be read, and are lost");
+            tracing::error!(error = %why, "pending gen_ai.* events cannot be read and are lost");
             return self.rocks.renew_family(families::EVENTS);
         }
         recalled?;
@@ -130,6 +130,6 @@ fn listed(number: u64, tenant: TenantId, carrier: &Span, value: &[u8]) -> Carrie
 fn carrier_of(value: &[u8]) -> Result<(TenantId, Span), StorageError> {
     let (tenant, otlp) = keys::events_of(value)?;
     let carrier = decode::spans(otlp).ok().and_then(|mut spans| spans.pop());
-    let carrier = carrier.ok_or_else(|| StorageError::corrupt("a record of events that wait", "no carrier"))?;
+    let carrier = carrier.ok_or_else(|| StorageError::corrupt("a record of pending events", "no detached event"))?;
     Ok((tenant, carrier))
 }
