@@ -32,8 +32,8 @@ impl fmt::Display for Backup {
         let seconds = i64::try_from(self.made_unix_ms / 1_000).unwrap_or(i64::MAX);
         let made = format_rfc3339(seconds.saturating_mul(1_000_000_000));
         match &self.id {
-            Some(id) => write!(f, "{} of {made} (backup id {id})", self.name),
-            None => write!(f, "{} of {made} (no backup id)", self.name),
+            Some(id) => write!(f, "{} created at {made} (backup id {id})", self.name),
+            None => write!(f, "{} created at {made} (no backup id)", self.name),
         }
     }
 }

@@ -14,36 +14,36 @@ pub(crate) const MOST_COPIES: u8 = 16;
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct ClusterConfig {
     /// Addresses of the storage nodes, as host:port, separated by commas; the flag can be repeated. Use the same list
-    /// on all storage nodes. One host name can stand for several nodes. Without this flag, the node founds a cluster of
-    /// its own. Once the node is a member of a cluster, the flag is ignored, except that the node refuses to start if
+    /// on all storage nodes. One host name can resolve to several nodes. Without this flag, the node bootstraps its own
+    /// cluster. Once the node is a member of a cluster, the flag is ignored, except that the node refuses to start if
     /// the peers belong to a different cluster
     #[arg(long = "cluster.peers", value_name = "ADDR", value_delimiter = ',', value_parser = node_address)]
     pub cluster_peers: Vec<String>,
 
-    /// Number of empty nodes that found a new cluster together, this one included. 0: the number of addresses in
-    /// --cluster.peers. Set it if --cluster.peers is one host name that stands for all nodes
+    /// Number of empty nodes that bootstrap a new cluster together, including this one. 0: the number of addresses in
+    /// --cluster.peers. Set it if --cluster.peers is one host name that resolves to all nodes
     #[arg(long = "cluster.bootstrapExpect", default_value_t = 0, value_name = "NODES")]
     pub cluster_bootstrap_expect: usize,
 
-    /// Address by which other nodes reach this node, as host:port. Default: the host's name and the port of
-    /// --httpListenAddr. It must not be a proxy's address: other nodes take a refused connection as proof that this
+    /// Address at which other nodes reach this node, as host:port. Default: the host name and the port of
+    /// --httpListenAddr. It must not be a proxy's address: other nodes treat a refused connection as proof that this
     /// process has exited
     #[arg(long = "cluster.advertiseAddr", value_name = "ADDR", value_parser = node_address)]
     pub cluster_advertise_addr: Option<String>,
 
-    /// Also accept calls from nodes that show no secret. Use it only while you introduce --cluster.secretFile into a
-    /// running cluster
+    /// Also accept requests from nodes that present no cluster secret. Use it only while you roll out
+    /// --cluster.secretFile to a running cluster
     #[arg(long = "cluster.secretOptional")]
     pub cluster_secret_optional: bool,
 
-    /// Where this node stands, such as a rack or a data centre. Copies of a span are placed in different zones if there
-    /// are enough zones
+    /// Failure domain of this node, such as a rack or a data centre. Replicas of a span are placed in different zones
+    /// if there are enough zones
     #[arg(long = "cluster.zone", default_value = "", value_name = "NAME")]
     pub cluster_zone: String,
 
-    /// Number of storage nodes that store each span. A higher number takes effect for the whole cluster when the first
-    /// storage node starts with it. A lower one waits until you accept it with `vtctl settings`, which also changes the
-    /// number without a restart. Without this flag, a cluster that exists keeps its number
+    /// Number of storage nodes that store each span. A higher value takes effect for the whole cluster when the first
+    /// storage node starts with it. A lower value takes effect only after you confirm it with `vtctl settings`, which
+    /// can also change the value without a restart. Without this flag, an existing cluster keeps its replication factor
     #[arg(long = "replicationFactor", default_value_t = 2, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MOST_COPIES)))]
     pub replication_factor: u8,
 }
@@ -58,7 +58,8 @@ impl ClusterConfig {
             (0, []) => 1,
             (0, [one]) if one.parse::<SocketAddr>().is_err() => {
                 return Err(format!(
-                    "--cluster.peers={one} may stand for several nodes: --cluster.bootstrapExpect says how many make a cluster"
+                    "--cluster.peers={one} may resolve to several nodes: set --cluster.bootstrapExpect to the initial \
+                     number of nodes"
                 ));
             }
             (0, several) => several.len(),

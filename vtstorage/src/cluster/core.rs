@@ -304,7 +304,7 @@ impl Core {
             ProposeError::Unknown(why) => ProposeError::Unavailable(why),
             error => error,
         })?;
-        let behind = || ProposeError::Unavailable("this node is behind".into());
+        let behind = || ProposeError::Unavailable("this node has not caught up with the cluster state".into());
         match self.wait_version(done.applied.version, CATCH_UP).await {
             true => self.state().ok_or_else(behind),
             false => Err(behind()),
@@ -313,7 +313,7 @@ impl Core {
 
     /// Ends the node, for this reason.
     pub(crate) fn fail(&self, why: String) {
-        tracing::error!("the node cannot go on: {why}");
+        tracing::error!("the node must exit: {why}");
         self.fatal.send_if_modified(|fatal| {
             let first = fatal.is_none();
             fatal.get_or_insert(why);

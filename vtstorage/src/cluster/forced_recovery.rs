@@ -80,9 +80,7 @@ pub(super) async fn carry_out(disk: &Arc<dyn MetaDisk>, peers: &dyn Peers) -> io
     let is_late = anew.begins.is_some() && went_on_elsewhere(disk, peers).await?;
     let mut batch = match is_late {
         true => {
-            tracing::warn!(
-                "another node knows a newer state of the cluster than this one, which does not begin the consensus anew"
-            );
+            tracing::warn!("forced recovery cancelled: another node has a newer cluster state than this one");
             Batch::default()
         }
         false => disk::reading(disk.clone(), move |disk| prepared(&*disk, anew)).await?,
@@ -116,7 +114,7 @@ fn prepared(disk: &dyn MetaDisk, anew: Anew) -> io::Result<Batch> {
     let mut batch = Batch::default();
     if anew.returns {
         reunion::put_return(disk, anew.consensus, &mut batch)?;
-        tracing::warn!("this node goes back to the others, which had gone on without it");
+        tracing::warn!("this node is rejoining the other nodes, which continued without it");
         return Ok(batch);
     }
     if let Some(own) = identity::who_on(disk)?.and_then(|who| who.consensus) {
@@ -125,10 +123,10 @@ fn prepared(disk: &dyn MetaDisk, anew: Anew) -> io::Result<Batch> {
     let node = identity::put_consensus(disk, anew.consensus, &mut batch)?;
     if let Some(beginning) = &anew.begins {
         raft::put_sole_voter(disk, node, beginning, &mut batch)?;
-        tracing::warn!("this node begins the consensus anew, with the cluster's state as it knows it");
+        tracing::warn!("forced recovery: this node starts a new Raft group from its own copy of the cluster state");
     } else {
         raft::forget(&mut batch);
-        tracing::warn!("another node has begun the consensus anew, and this one follows it");
+        tracing::warn!("another node performed a forced recovery; this node joins its new Raft group");
     }
     Ok(batch)
 }
@@ -140,9 +138,9 @@ impl Core {
     /// # Errors
     /// Says why there is nothing to begin anew, or not here.
     pub(super) async fn lost_voters(&self) -> Result<Vec<String>, String> {
-        let state = self.state().ok_or("this node has no cluster yet")?;
+        let state = self.state().ok_or("this node has not joined a cluster yet")?;
         if state.member(self.id()).is_none() {
-            return Err("this node has left the cluster: send the order to a member, with --addr".to_owned());
+            return Err("this node has left the cluster: use --addr to send the request to a member".to_owned());
         }
         let voters = self.consensus.view().voters;
         let others = introductions(&*self.peers, &state, self.id()).await;
@@ -150,8 +148,8 @@ impl Core {
         let (present, lost): (Vec<NodeId>, Vec<NodeId>) = voters.iter().partition(|voter| answers(voter));
         if present.len() > lost.len() {
             return Err(format!(
-                "{} of the {} storage nodes that vote answer. They need no repair: if there is no leader yet, they elect one \
-                 within seconds",
+                "{} of the {} voting storage nodes are reachable, so no forced recovery is needed. If there is no \
+                 leader yet, they will elect one within seconds",
                 present.len(),
                 voters.len()
             ));
@@ -165,7 +163,8 @@ impl Core {
         let other = others.iter().max_by_key(|(node, other)| knows(node, other.version));
         match other {
             Some((node, other)) if knows(node, other.version) > knows(&self.id(), state.version) => Err(format!(
-                "only one node may go on, and {} knows most of what the cluster has agreed on: send the order there, with --addr",
+                "forced recovery must run on one node only, and {} has the newest cluster state: use --addr to send \
+                 the request to that node",
                 addr(node)
             )),
             _ => Ok(lost.iter().map(addr).collect()),
@@ -184,7 +183,7 @@ impl Core {
     /// When the disk fails, or the node is in no cluster.
     pub(super) async fn begin_anew(&self) -> io::Result<()> {
         let own = self.identity.consensus();
-        let own = own.ok_or_else(|| io::Error::other("this node has no cluster yet"))?;
+        let own = own.ok_or_else(|| io::Error::other("this node has not joined a cluster yet"))?;
         let state = self.state();
         let reached = match &state {
             Some(state) => reached(self, state).await,
@@ -203,7 +202,7 @@ impl Core {
             returns: false,
         })
         .await?;
-        self.fail("it begins the consensus anew when it is started again".to_owned());
+        self.fail("forced recovery was requested; restart this node to start a new Raft group".to_owned());
         Ok(())
     }
 
@@ -215,7 +214,7 @@ impl Core {
             *self.last_called.lock() = Some(BootInstant::now());
             return Ok(());
         }
-        let is_foreign = || format!("node {} belongs to another cluster or none", self.id());
+        let is_foreign = || format!("node {} is not a member of this cluster", self.id());
         let own = own.ok_or_else(is_foreign)?;
         let state = self.state();
         // A new member knows the cluster's id only: who takes it in tells it the rest.
@@ -238,11 +237,11 @@ impl Core {
                 if self.rival.heard(&addr) {
                     tracing::error!(
                         addr,
-                        "the cluster has split: another node has begun the consensus anew as well. See `vtctl status`"
+                        "split brain: another node has also performed a forced recovery. See `vtctl status`"
                     );
                 }
                 return Err(format!(
-                    "{} goes on without {addr}: both have begun the consensus anew, and the cluster has split",
+                    "split brain: {} and {addr} have both performed a forced recovery, and run independently",
                     self.about.addr
                 ));
             }
@@ -254,18 +253,19 @@ impl Core {
                 if self.strayed.heard(addr) {
                     tracing::warn!(
                         addr,
-                        "a node had gone on without the others (`vtctl unsafe-force-recovery`): it comes back to them now"
+                        "a node that was force-recovered without the others (`vtctl unsafe-force-recovery`) is \
+                         rejoining the cluster"
                     );
                 }
             }
             return Err(format!(
-                "node {} has a majority, with which it has gone on meanwhile: whoever has begun the consensus anew comes back to it",
+                "node {} has a quorum that kept running: the force-recovered node must rejoin it",
                 self.id()
             ));
         }
         // Whoever calls does not wait until the others are asked.
         self.summoned.send_replace(Some(consensus));
-        Err("this node follows when it is started again".to_owned())
+        Err("this node will join the new Raft group after a restart".to_owned())
     }
 
     /// Has this node go back to a consensus that it had left, when it is started again.
@@ -320,10 +320,11 @@ pub(super) async fn follow_when_summoned(core: Arc<Core>) {
             return match core.note(follows).await {
                 Ok(()) => {
                     core.fail(
-                        "another node has begun the consensus anew; started again, this one follows it".to_owned(),
+                        "another node performed a forced recovery; restart this node to join the new Raft group"
+                            .to_owned(),
                     );
                 }
-                Err(error) => core.fail(format!("the cluster's metadata: {error}")),
+                Err(error) => core.fail(format!("cluster metadata: {error}")),
             };
         }
         core.summoned.send_replace(None);

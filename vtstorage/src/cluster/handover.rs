@@ -34,8 +34,8 @@ pub(super) async fn hand_over(core: &Core) -> Option<NodeId> {
     let found = timeout(AT_MOST, find(core, &successors)).await.ok().flatten();
     core.consensus.set_leaving(false);
     match found {
-        Some(leader) => tracing::info!(%leader, "another node leads the cluster now"),
-        None => tracing::warn!("no other node has taken the lead in time"),
+        Some(leader) => tracing::info!(%leader, "transferred leadership to another node"),
+        None => tracing::warn!("leadership transfer timed out"),
     }
     found
 }
@@ -88,7 +88,7 @@ async fn ask(core: &Core, successor: NodeId) -> Option<()> {
     match core.peers.at(&addr).consensus(message).await {
         Ok(_) => Some(()),
         Err(error) => {
-            tracing::info!(%error, %successor, "the node does not take the lead");
+            tracing::info!(%error, %successor, "the node did not accept leadership");
             None
         }
     }

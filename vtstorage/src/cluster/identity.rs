@@ -198,7 +198,7 @@ fn record_of(records: &[disk::Record]) -> io::Result<Option<Record>> {
     match record.format {
         FORMAT => Ok(Some(record)),
         other => Err(io::Error::other(format!(
-            "the node's record has format {other}; this program knows {FORMAT}"
+            "the node record has format version {other}, but this binary supports version {FORMAT}"
         ))),
     }
 }
@@ -212,7 +212,7 @@ pub fn cluster_of(path: &Path) -> Option<String> {
     }
     match RocksDisk::peek(&meta, Family::Node).and_then(|records| record_of(&records)) {
         Ok(record) => record?.cluster.map(|cluster| format!("the cluster {cluster}")),
-        Err(why) => Some(format!("a cluster that cannot be read ({why})")),
+        Err(why) => Some(format!("a cluster whose metadata cannot be read ({why})")),
     }
 }
 
@@ -291,7 +291,7 @@ pub(super) fn put_back(disk: &dyn MetaDisk, consensus: ClusterId, life: u64, bat
 }
 
 fn present(disk: &dyn MetaDisk) -> io::Result<Record> {
-    read(disk)?.ok_or_else(|| io::Error::other("there is no record of the node"))
+    read(disk)?.ok_or_else(|| io::Error::other("the node record is missing"))
 }
 
 #[cfg(test)]

@@ -22,13 +22,16 @@ pub(crate) fn open(path: &Path, reserve: Arc<Reserve>) -> io::Result<RocksDisk> 
         opened => return opened,
     };
     if is_alone(path) {
-        tracing::error!(%damage, "the cluster's metadata lacks what came last; as no other node relies on it, this one goes on");
+        tracing::error!(
+            %damage,
+            "the latest cluster metadata writes are lost; continuing, because no other node depends on them"
+        );
         return RocksDisk::open_damaged(path, Some(reserve));
     }
     Err(io::Error::other(format!(
-        "{}: the cluster's metadata is damaged ({damage}). This node may have forgotten whom it voted for, and must not vote \
-         again. Empty its --storageDataPath and start it: it comes back as a new node and is filled from the others. \
-         See docs/operate/disaster-recovery.md",
+        "{}: the cluster metadata is damaged ({damage}). This node may have lost its Raft vote, and must not vote \
+         again. Empty its --storageDataPath and start it: it joins as a new node and copies its data from the other \
+         replicas. See docs/operate/disaster-recovery.md",
         path.display()
     )))
 }

@@ -79,7 +79,10 @@ impl Whereabouts {
         let before = self.moved.write().insert(member.addr.clone(), moved);
         if before.is_none_or(|before| before.now != now) {
             let (node, before) = (member.id, &member.addr);
-            tracing::info!(%node, addr = now, before, "found a member at another address than the cluster knows");
+            tracing::info!(
+                %node, addr = now, before,
+                "found a member at an address that differs from the one in the cluster state"
+            );
         }
     }
 

@@ -77,8 +77,8 @@ impl Peer for Core {
                 return Ok(Forwarded::Done(Reply::refused(Refused::WrongDay { day, today })));
             }
             // A leader of the first release that has just lost the lead sends its last orders here, again and again.
-            tracing::debug!(?command, "an order that no other node has a reason to give was refused");
-            return Err(PeerError::Refused("only the leader decides this".into()));
+            tracing::debug!(?command, "rejected a command that other nodes are not allowed to send");
+            return Err(PeerError::Refused("only the leader can issue this command".into()));
         }
         if let Some(refused) = self.state().and_then(|state| shortening::refusal(&state, &command)) {
             return Ok(Forwarded::Done(Reply::refused(refused)));
@@ -88,7 +88,7 @@ impl Peer for Core {
 
     async fn join(&self, member: NewMember) -> Result<Joined, PeerError> {
         let Some(cluster) = self.identity.cluster() else {
-            return Err(PeerError::Refused("this node has no cluster".into()));
+            return Err(PeerError::Refused("this node has not joined a cluster".into()));
         };
         if self.state().is_none() && self.founds_with(&member) {
             // The cluster comes to be when it votes.
@@ -106,7 +106,7 @@ impl Peer for Core {
         }
         if !is_there {
             return Err(PeerError::Refused(format!(
-                "node {} does not answer at {}, where other members would call it",
+                "node {} is unreachable at its advertised address {}",
                 member.id, member.addr
             )));
         }
@@ -127,7 +127,9 @@ impl Peer for Core {
 
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, PeerError> {
         if !self.wait_version(version, CATCH_UP).await {
-            return Err(PeerError::Refused(format!("not at version {version} yet")));
+            return Err(PeerError::Refused(format!(
+                "this node has not reached cluster state version {version} yet"
+            )));
         }
         let state = self.state();
         let mark = state.as_ref().and_then(|state| state.member(target)?.mark);
@@ -187,13 +189,13 @@ impl Core {
     async fn supersede(&self, old: NodeId, member: NewMember, is_there: bool) -> Result<(), PeerError> {
         if !is_there || self.live.nodes().contains(&old) {
             return Err(PeerError::Refused(format!(
-                "another storage node, {old}, has the address {0}. Give each node an address of its own (--cluster.advertiseAddr). If this \
-                 node is to take the place of the other one, stop that one first",
+                "another storage node, {old}, has the address {0}. Give each node a unique address \
+                 (--cluster.advertiseAddr). To replace the other node with this one, stop the other node first",
                 member.addr
             )));
         }
         let last_day = self.last_day();
-        tracing::warn!(%old, new = %member.id, addr = member.addr, "a node without its disk comes back as another one");
+        tracing::warn!(%old, new = %member.id, addr = member.addr, "node rejoined with an empty disk and a new id");
         let command = Command::Supersede { old, member, last_day };
         let superseded = self.proposer.propose(command).await;
         superseded

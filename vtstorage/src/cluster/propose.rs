@@ -37,7 +37,7 @@ pub enum ProposeError {
     #[error("nothing was changed: {0}")]
     Unavailable(String),
     /// It was given to a leader, which did not say in time what came of it
-    #[error("it is not known whether this was done, and it may still happen: {0}")]
+    #[error("the outcome is unknown, and the change may still be applied: {0}")]
     Unknown(String),
 }
 
@@ -99,7 +99,7 @@ impl Proposer {
                 Ok(Tried::Answered(reply)) => return reply.done(),
                 Ok(Tried::Elsewhere(addr)) => Ok(addr),
                 Ok(Tried::Failed(why)) => Err(why),
-                Err(_) => Err("no answer from the leader".to_owned()),
+                Err(_) => Err("no response from the leader".to_owned()),
             };
             may_happen |= is_given.into_inner();
             let why = next
@@ -171,7 +171,7 @@ impl Proposer {
             // Whoever asks is to know that nothing comes of it: as if nobody led.
             Ok(Err(ConsensusError::NoMajority)) => Ok(Forwarded::NotLeader(None)),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("most of the voters do not answer".into()),
+            Err(_) => Err("a quorum of voters is unreachable".into()),
         }
     }
 
@@ -191,7 +191,7 @@ impl Proposer {
             .collect();
         (!silent.is_empty() && silent.len() * 2 >= voters.len()).then(|| {
             format!(
-                "{} of the {} storage nodes that vote do not answer ({}), and without a majority of them the cluster cannot be \
+                "no quorum: {} of the {} voting storage nodes are unreachable ({}), so the cluster state cannot be \
                  changed. Start them again; if their disks are lost, see `vtctl unsafe-force-recovery`",
                 silent.len(),
                 voters.len(),

@@ -82,7 +82,7 @@ pub(super) async fn recall(
         return Ok(Asked::Done);
     };
     tracing::error!(
-        "the disk of this node was put back to an earlier state: it gets what it lacks from the others, and is not read until then"
+        "disk rollback detected: this node fetches the missing data from other nodes, and serves no queries until then"
     );
     let (told, own) = (ask_for_all(peers, &located, &who, &others).await?, who.node);
     let put = move |disk: &dyn MetaDisk, batch: &mut Batch| {
@@ -162,7 +162,7 @@ async fn refuse_twin(peers: &dyn Peers, about: &About, known: &Member) -> io::Re
     let there = timeout(SIGN_OF_LIFE, peers.at(&known.addr).introduce()).await;
     match there {
         Ok(Ok(twin)) if twin.member.id == known.id && twin.member.addr != about.addr => Err(io::Error::other(format!(
-            "{} runs with the same data as this node: one of both is a copy of the other's disk. To have this one join as another \
+            "{} runs with the same data as this node: one disk is a copy of the other. To join this node as a new \
              node, start it with an empty --storageDataPath",
             known.addr
         ))),
@@ -195,7 +195,11 @@ async fn ask_for_all(
         match timeout(TELLING, peers.at(&member.addr).consensus(message)).await {
             Ok(Ok(told)) => return Ok(Some(told)),
             Ok(Err(PeerError::Refused(why))) => {
-                tracing::info!(why, addr = member.addr, "the node does not tell what it knows")
+                tracing::info!(
+                    why,
+                    addr = member.addr,
+                    "the node rejected the request for its Raft state"
+                )
             }
             Ok(Err(PeerError::Unreachable(_))) | Err(_) => silent = Some(&member.addr),
         }
@@ -203,7 +207,8 @@ async fn ask_for_all(
     match silent {
         None => Ok(None),
         Some(addr) => Err(io::Error::other(format!(
-            "this node's disk was put back to an earlier state, and {addr} does not tell what the node has forgotten: start it again"
+            "this node's disk was rolled back, and {addr} did not respond to the request for the lost Raft state: \
+             restart this node"
         ))),
     }
 }
@@ -227,8 +232,7 @@ pub(super) async fn look_again(core: Arc<Core>, asked: Asked) {
         now.progress.log_mark = now.progress.log_mark.saturating_add(1);
         if ahead(&others, &now).next().is_some() {
             core.fail(
-                "its disk was put back to an earlier state; started again, it gets what it lacks from the others"
-                    .to_owned(),
+                "disk rollback detected; restart this node to fetch the missing data from other nodes".to_owned(),
             );
         }
         return;

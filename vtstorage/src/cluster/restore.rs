@@ -18,7 +18,7 @@ use std::io;
 /// When the disk fails, or the node was in no cluster.
 pub async fn enter_restored(disk: &dyn MetaDisk, backup: &Backup) -> io::Result<(ClusterId, ClusterId)> {
     let mut batch = Batch::default();
-    let old = identity::cluster_on(disk)?.ok_or_else(|| io::Error::other("the node was in no cluster"))?;
+    let old = identity::cluster_on(disk)?.ok_or_else(|| io::Error::other("the node was not a member of a cluster"))?;
     let state = raft::state_of(disk.load(Family::State)?)?;
     let new = restored_id(old, backup, state.as_ref().map(|state| state.version));
     let node = identity::put_restored(disk, new, backup, &mut batch)?;

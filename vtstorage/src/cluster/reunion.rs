@@ -43,7 +43,7 @@ pub(super) fn brought(disk: &dyn MetaDisk) -> io::Result<Option<Part>> {
 /// # Errors
 /// When the disk fails, or holds something else.
 pub(super) fn put_return(disk: &dyn MetaDisk, consensus: ClusterId, batch: &mut Batch) -> io::Result<()> {
-    let who = identity::who_on(disk)?.ok_or_else(|| io::Error::other("there is no record of the node"))?;
+    let who = identity::who_on(disk)?.ok_or_else(|| io::Error::other("the node record is missing"))?;
     let now = raft::state_of(disk.load(Family::State)?)?;
     let before = raft::put_before(disk, consensus, batch)?;
     if let Some(left) = who.consensus
@@ -90,11 +90,11 @@ pub(super) async fn watch_others(core: Arc<Core>) {
         if let Some(earlier) = earlier.into_iter().find(|other| follows(*other, own, &members)) {
             match core.note_return(earlier).await {
                 Ok(()) => core.fail(
-                    "the other nodes have gone on without this one; started again, it comes back to them with what was stored here \
-                     meanwhile"
+                    "the other nodes continued without this one; restart this node to rejoin them with the spans that \
+                     it stored in the meantime"
                         .to_owned(),
                 ),
-                Err(error) => core.fail(format!("the cluster's metadata: {error}")),
+                Err(error) => core.fail(format!("cluster metadata: {error}")),
             }
             return;
         }
@@ -113,10 +113,10 @@ pub(super) async fn hand_over_part(core: Arc<Core>) {
             let mut batch = Batch::default();
             batch.delete_range(Family::Node, RECORD, [RECORD, &[0]].concat());
             if let Err(error) = core.identity.disk().commit(batch).await {
-                return core.fail(format!("the cluster's metadata: {error}"));
+                return core.fail(format!("cluster metadata: {error}"));
             }
             core.brings.lock().take();
-            tracing::info!("the cluster has what was stored here while the other nodes were cut off");
+            tracing::info!("the cluster has imported the spans that this node stored during the split brain");
             return;
         }
         let has_begun = core
@@ -127,7 +127,10 @@ pub(super) async fn hand_over_part(core: Arc<Core>) {
         if is_turn && state.is_some_and(|state| state.level >= Level::GUARDED) {
             let (part, last_day) = (Part::clone(&part), core.last_day());
             if let Err(error) = core.proposer.propose(Command::Reunite { part, last_day }).await {
-                tracing::info!(%error, "the cluster has not taken in yet what was stored here while the other nodes were cut off");
+                tracing::info!(
+                    %error,
+                    "the cluster has not yet imported the spans that this node stored during the split brain"
+                );
             }
         }
         sleep(AGAIN).await;

@@ -15,8 +15,8 @@ pub(super) fn refusal(state: &ClusterState, command: &Command) -> Option<Refused
     let keeps_less = next.retention_seconds < now.retention_seconds || next.replication_factor < now.replication_factor;
     keeps_less.then(|| {
         Refused::BadSettings(
-            "this node was started with a shorter retention, or fewer copies, than the cluster has: start it with the cluster's, or \
-             upgrade it. `vtctl settings` shows and changes them"
+            "this node was started with a shorter retention or a lower replication factor than the cluster's: start \
+             it with the cluster's values, or upgrade it. `vtctl settings` shows and changes them"
                 .into(),
         )
     })

@@ -106,7 +106,7 @@ impl Courier {
                     Ok(target) => drop(busy.remove(&target)),
                     Err(e) => {
                         // Whose task it was is not told.
-                        tracing::error!(error = %e, "delivering hints has failed; beginning anew");
+                        tracing::error!(error = %e, "hint delivery failed; restarting it");
                         tasks.shutdown().await;
                         busy.clear();
                     }
@@ -126,7 +126,7 @@ impl Courier {
                 Ok(Round::Sent) => pause = PAUSES.0,
                 Ok(Round::Nothing) => self.news().await,
                 Ok(Round::Failed(e)) => {
-                    tracing::debug!(error = %e, %target, "a node does not take its hints yet; they are sent again");
+                    tracing::debug!(error = %e, %target, "the target node does not accept its hints yet; retrying");
                     sleep(pause).await;
                     pause = (pause * 2).min(PAUSES.1);
                 }
@@ -161,7 +161,7 @@ impl Courier {
             .iter()
             .any(|hint| (self.fates)(target, &hint.write) == HintFate::Wait)
         {
-            let why = "it is not known yet whether they are needed";
+            let why = "cannot determine yet whether the hints are still needed";
             return Ok(Round::Failed(WriteError::Unavailable(why.into())));
         }
         let (messages, failed) = (combine(hints, &known.suspects), AtomicBool::new(false));
@@ -185,7 +185,7 @@ impl Courier {
         let is_moot = |hint: &Hint| (self.fates)(target, &hint.write) == HintFate::Drop;
         let (moot, needed): (Vec<Hint>, Vec<Hint>) = hints.into_iter().partition(is_moot);
         if !moot.is_empty() {
-            tracing::info!(%target, hints = moot.len(), "nobody needs what was kept for the node");
+            tracing::info!(%target, hints = moot.len(), "the hints for the node are no longer needed");
             let moot = moot.iter().map(|hint| hint.number).collect();
             self.store.remove(target, moot).await?;
         }
@@ -230,11 +230,11 @@ impl Courier {
         let Combined { numbers, write } = message;
         self.pace.wait(write.payload.len()).await;
         if failed.load(Ordering::Relaxed) {
-            let not_tried = WriteError::Unavailable("a message before it has failed".into());
+            let not_tried = WriteError::Unavailable("an earlier message failed".into());
             return (numbers, Ok(Err(not_tried)));
         }
         let answer = timeout(PATIENCE, node.deliver(write)).await;
-        let answer = answer.unwrap_or_else(|_| Err(WriteError::Unavailable("no answer".into())));
+        let answer = answer.unwrap_or_else(|_| Err(WriteError::Unavailable("no response".into())));
         match answer {
             Ok(()) => {
                 let removed = self.store.remove(target, numbers.clone()).await;
@@ -251,7 +251,7 @@ impl Courier {
 impl Refusals {
     fn suspect(&mut self, target: NodeId, numbers: Vec<u64>, why: &str) {
         if let [number] = numbers.as_slice() {
-            tracing::error!(%target, number, why, "a hint is refused; its node stays out of sync");
+            tracing::error!(%target, number, why, "a hint was rejected; its target node stays out of sync");
             self.refused.insert(*number);
         } else {
             self.suspects.extend(numbers);

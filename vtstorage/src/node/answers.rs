@@ -37,6 +37,9 @@ pub(super) fn not_done(why: ProposeError, look: &str) -> Response {
 pub(super) fn from_state(status: &Status, answer: impl FnOnce(&ClusterState) -> Value) -> Response {
     match status.cluster.state() {
         Some(state) => Json(answer(&state)).into_response(),
-        None => error(StatusCode::SERVICE_UNAVAILABLE, "the node has no cluster yet"),
+        None => error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        ),
     }
 }

@@ -19,7 +19,7 @@ use common::tls::InternalTlsConfig;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct StorageNodeConfig {
-    /// Address of the server for HTTP and gRPC, which other nodes call. With only a port, as in :10491, the server
+    /// Address to listen on for HTTP and for gRPC requests from other nodes. With only a port, as in :10491, the server
     /// listens on all interfaces
     #[arg(long = "httpListenAddr", default_value = ":10491", value_name = "ADDR")]
     pub http_listen_addr: ListenAddr,
@@ -45,7 +45,7 @@ pub struct StorageNodeConfig {
     pub old_days: OldDaysConfig,
     #[command(flatten)]
     pub logger: LoggerConfig,
-    /// Number of slots of a cluster that this node founds, a power of two. For tests: few slots need less CPU
+    /// Number of slots in a cluster that this node bootstraps, a power of two. For tests: fewer slots need less CPU
     #[arg(long = "debug.slots", hide = true, default_value_t = SLOTS, value_parser = parse_slots)]
     pub debug_slots: u16,
 }
@@ -57,9 +57,9 @@ fn parse_slots(text: &str) -> Result<u16, String> {
 
 /// The program without its flags.
 pub fn command() -> Command {
-    Command::new("vtstorage")
-        .version(env!("CARGO_PKG_VERSION"))
-        .about("Storage node of a trace backend: keeps spans on disk, in a cluster of such nodes")
+    Command::new("vtstorage").version(env!("CARGO_PKG_VERSION")).about(
+        "Storage node of vt, a distributed tracing backend: stores spans on disk and replicates them within a cluster",
+    )
 }
 
 #[cfg(test)]

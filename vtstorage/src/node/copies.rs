@@ -39,32 +39,34 @@ pub(super) fn addr(state: &ClusterState, node: NodeId) -> String {
 /// Why not every span has all its copies, with the way out where one has to be taken. Empty when all is well.
 fn reasons(state: &ClusterState, copies: Option<&Copies>) -> Vec<String> {
     let Some(copies) = copies else {
-        return vec!["the asked node does not know how the others stand now (see has_majority and note)".to_owned()];
+        return vec![
+            "this node does not know the current state of the other nodes (see has_majority and note)".to_owned(),
+        ];
     };
     let missing = copies.missing.iter().map(|node| missing(state, copies, *node));
     let stuck = stuck_drain(state);
     let counted = [
         (
             copies.lost.len(),
-            "slots have spans that are on no node any more (waiting does not bring them back: `vtctl discard-lost-spans` shows \
-             the loss per day, and accepts it)",
+            "slots have spans with no remaining replica (waiting does not recover them: `vtctl discard-lost-spans` \
+             shows the loss per day, and accepts it)",
         ),
-        (copies.to_copy, "copies of slots are to be made"),
-        (copies.to_move, "copies of slots are to change places"),
+        (copies.to_copy, "slot replicas need to be created"),
+        (copies.to_move, "slot replicas need to be moved"),
     ];
     let counted = counted.into_iter().filter(|(count, _)| *count > 0);
     let paused = state.transfers.paused && copies.left() > 0;
     let damaged = copies.to_repair.iter().map(|(node, parts)| {
         let addr = addr(state, *node);
         format!(
-            "{addr} has {parts} damaged parts and has not fetched them from other nodes yet (`GET /internal/damage`), or is \
-             behind with an erasure (`vtctl erase list`)"
+            "{addr} has {parts} damaged parts that are not yet repaired from other replicas (`GET /internal/damage`), \
+             or has not finished an erasure (`vtctl erase list`)"
         )
     });
     missing
         .chain(damaged)
         .chain(counted.map(|(count, what)| format!("{count} {what}")))
-        .chain(paused.then(|| "transfers are paused (`vtctl transfers resume` lets them go on)".to_owned()))
+        .chain(paused.then(|| "transfers are paused (resume them with `vtctl transfers resume`)".to_owned()))
         .chain(stuck)
         .collect()
 }
@@ -76,12 +78,12 @@ fn stuck_drain(state: &ClusterState) -> Option<String> {
     let copies = state.settings.replication_factor;
     let fewer = match others {
         0 => String::new(),
-        _ => format!(" lower the number (`vtctl settings replication_factor={others}`),"),
+        _ => format!(" lower the replication factor (`vtctl settings replication_factor={others}`),"),
     };
     (others < usize::from(copies)).then(|| {
         format!(
-            "{} cannot be drained, as {copies} copies of each span need {copies} other nodes, and there are {others}: start another \
-             one,{fewer} or keep the node (`vtctl join`)",
+            "{} cannot be drained, because a replication factor of {copies} requires {copies} other nodes, and there \
+             are {others}: start another node,{fewer} or cancel the drain (`vtctl join`)",
             draining.addr
         )
     })
@@ -93,17 +95,17 @@ fn missing(state: &ClusterState, copies: &Copies, node: NodeId) -> String {
     let member = state.member(node);
     let is_stopped = member.is_some_and(|member| member.stopped);
     if copies.hung.contains(&node) {
-        return format!("the disk of {addr} does not answer: check it, or the server of a network volume");
+        return format!("the disk of {addr} is not responding: check the disk, or the server of a network volume");
     }
     match (copies.silent.contains(&node), is_stopped) {
         (true, true) => format!("{addr} was stopped: start it again"),
         (true, false) => format!(
-            "{addr} does not answer: start it, or mend the network to it (`vtctl repair {addr}` has the others replace it, if it is \
-             lost for good)"
+            "{addr} is unreachable: start it, or fix the network connection to it (if it is permanently lost, `vtctl \
+             repair {addr}` recreates its replicas on other nodes)"
         ),
-        (false, true) => format!("{addr} is about to stop"),
+        (false, true) => format!("{addr} is shutting down"),
         (false, false) => format!(
-            "{addr} runs, and has not received all writes yet that it missed{}",
+            "{addr} is running, but has not yet received all the writes that it missed{}",
             holders(state, copies, node)
         ),
     }
@@ -121,26 +123,31 @@ fn holders(state: &ClusterState, copies: &Copies, node: NodeId) -> String {
         .collect();
     match holders.is_empty() {
         true => String::new(),
-        false => format!(". Some may be on {} only, which does not answer", holders.join(" or ")),
+        false => format!(
+            ". Some may exist only on {}, which is unreachable",
+            holders.join(" or ")
+        ),
     }
 }
 
 /// What is wrong with nodes that does not concern the copies of spans, with the way out. Empty when all is well.
 pub(super) fn warnings(state: &ClusterState) -> Vec<String> {
-    let cure = "delete snapshots and files of other programs there, enlarge it, or start another storage node";
+    let cure = "delete snapshots and unrelated files on it, enlarge it, or add a storage node";
     let of_disk = |member: &Member| match (member.full, member.crowded) {
         (true, _) => Some(format!(
-            "the disk of {} is full, and the node takes no spans: {cure}",
+            "the disk of {} is full, and the node rejects spans: {cure}",
             member.addr
         )),
         (false, true) => Some(format!(
-            "the disk of {} has no room for its share of the spans, which other nodes have taken over: {cure}",
+            "the disk of {} has too little free space for its share of the spans, which other nodes have taken over: {cure}",
             member.addr
         )),
         (false, false) => None,
     };
     let waiting = (!state.waiting().is_empty()).then(|| {
-        "flags would delete spans or copies, and wait until you accept them (`vtctl settings` shows what, and the command)".to_owned()
+        "flag changes that would delete spans or replicas need confirmation (`vtctl settings` shows their effect and \
+         the command to confirm them)"
+            .to_owned()
     });
     let of_disks = state.members.values().filter_map(of_disk);
     of_disks
@@ -153,9 +160,11 @@ pub(super) fn warnings(state: &ClusterState) -> Vec<String> {
 /// What all nodes know to hold up thinning, or moves to the bucket.
 fn of_old_days(state: &ClusterState) -> impl Iterator<Item = String> {
     let differs = state.keeping.making.as_ref().and_then(|making| making.differs.as_ref());
-    let differs = differs.map(|why| format!("a day is not thinned: {why} (see VtThinningStuck in docs/runbooks.md)"));
+    let differs = differs
+        .map(|why| format!("a partition cannot be downsampled: {why} (see VtThinningStuck in docs/runbooks.md)"));
     let failures = state.bucket.failures.as_ref();
-    let failed = failures.map(|(_, why)| format!("work with the bucket fails: {why} (`vtctl retention` shows more)"));
+    let failed = failures
+        .map(|(_, why)| format!("tiered storage operations are failing: {why} (`vtctl retention` shows details)"));
     differs.into_iter().chain(failed)
 }
 
@@ -189,7 +198,7 @@ pub(super) fn old_days(state: &ClusterState) -> Option<String> {
     let thinned = days.filter(|(_, of)| of.is_shown()).count();
     let moved = state.bucket.days.range(state.oldest_day..).count();
     let is_any = state.keeping.rules.is_some() || thinned + moved > 0;
-    is_any.then(|| format!("{thinned} thinned, {moved} in the bucket"))
+    is_any.then(|| format!("{thinned} downsampled, {moved} in the bucket"))
 }
 
 #[cfg(test)]
@@ -228,11 +237,11 @@ mod tests {
         let told = copies_json(&state, Some(&copies));
         let why = told["reasons"].to_string();
         for part in [
-            "n1:1 does not answer",
-            "n2:1 runs, and has not received all writes",
-            "on n1:1 only",
+            "n1:1 is unreachable",
+            "n2:1 is running, but has not yet received all the writes",
+            "only on n1:1",
             "discard-lost-spans",
-            "4 copies",
+            "4 slot replicas",
             "n3:1 has 1 damaged parts",
             "transfers resume",
         ] {
@@ -256,11 +265,11 @@ mod tests {
             ..Copies::default()
         };
         let why = |state: &ClusterState, copies: &Copies| missing(state, copies, NodeId(2));
-        assert!(why(&state, &copies).starts_with("n2:1 does not answer: start it"));
+        assert!(why(&state, &copies).starts_with("n2:1 is unreachable: start it"));
         state.members.get_mut(&NodeId(2)).unwrap().stopped = true;
         assert_eq!(why(&state, &copies), "n2:1 was stopped: start it again");
         (copies.silent, copies.hung) = ([].into(), [NodeId(2)].into());
-        assert!(why(&state, &copies).starts_with("the disk of n2:1 does not answer"));
+        assert!(why(&state, &copies).starts_with("the disk of n2:1 is not responding"));
     }
 
     #[test]
@@ -274,7 +283,7 @@ mod tests {
         assert!(
             warnings(&state)
                 .concat()
-                .contains("disk of n3:1 has no room for its share")
+                .contains("disk of n3:1 has too little free space for its share")
         );
     }
 

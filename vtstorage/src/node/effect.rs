@@ -59,7 +59,7 @@ impl<'a> Stock<'a> {
     /// Of another first day that is shown; `None` where it is the same.
     pub(super) fn of_first_day(&self, day: u32) -> Option<String> {
         match day.cmp(&self.first_day) {
-            Ordering::Greater => Some(self.of_deletion(day, "the former setting brings them back")),
+            Ordering::Greater => Some(self.of_deletion(day, "you can restore them by reverting the setting")),
             Ordering::Less => Some(self.of_return(day)),
             Ordering::Equal => None,
         }
@@ -68,15 +68,16 @@ impl<'a> Stock<'a> {
     /// Of a limit of the disk that leaves room from this day on.
     pub(super) fn of_limit(&self, day: u32) -> String {
         if self.has_bucket {
-            return "No day is deleted for it while days move to a bucket. A lower --bucket.after makes room.".into();
+            return "This limit deletes no partitions while tiered storage is in use. Lower --bucket.after to free disk \
+                 space.".into();
         }
         let losing = self.named(|own| own.policy.retention_days.is_some() && own.first_day < day);
         let listed = losing.map(|losing| {
             let day = Date(day);
-            format!("Spans that started before {day} will be deleted whatever the retention of their tenant: {losing}.")
+            format!("Spans that started before {day} will be deleted regardless of their tenant's retention: {losing}.")
         });
         if day > self.first_day {
-            let undo = "a higher limit and `vtctl settings kept_from=DAY` bring them back";
+            let undo = "you can restore them with a higher limit and `vtctl settings kept_from=DAY`";
             return sentences([Some(self.of_deletion(day, undo)), listed]);
         }
         let is_spared = self.tenants.bins().chain([&self.bin]).any(Bin::has_days_for_room);
@@ -87,21 +88,21 @@ impl<'a> Stock<'a> {
             .any(|bin| bin.has_days_before(day));
         listed.unwrap_or_else(|| match has_binned && !is_spared {
             true => self.of_emptying(day),
-            false => "No further span will be deleted now.".into(),
+            false => "No additional spans will be deleted now.".into(),
         })
     }
 
     /// Of tenants that another general retention does not concern.
     pub(super) fn of_exempt(&self) -> Option<String> {
         let exempt = self.named(|own| own.policy.retention_days.is_some())?;
-        Some(format!("Tenants with a retention of their own keep it: {exempt}."))
+        Some(format!("Tenants with their own retention are not affected: {exempt}."))
     }
 
     /// Of tenants that get days back, from this one on, which a limit of the disk has put into their bins.
     pub(super) fn of_listed_return(&self, day: u32) -> Option<String> {
         let back = self.named(|own| own.bin.has_days_for_room() && day < own.first_day)?;
         Some(format!(
-            "Days in the bins of these tenants come back, as far as they are young enough: {back}."
+            "Partitions in the trash of these tenants will be restored if they are within the retention: {back}."
         ))
     }
 
@@ -114,18 +115,18 @@ impl<'a> Stock<'a> {
     /// Of emptying all bins up to this day.
     pub(super) fn of_emptying(&self, before: u32) -> String {
         let listed = self.named(|own| own.bin.has_days_before(before)).map(|tenants| {
-            format!("What these tenants have in the bin will be deleted at once (`vtctl tenants` shows it): {tenants}.")
+            format!("The trash of these tenants will be deleted immediately (`vtctl tenants` shows it): {tenants}.")
         });
         match self.bin.has_days_before(before) {
             true => sentences([Some(self.of_general_emptying(before.min(self.first_day))), listed]),
-            false => listed.unwrap_or_else(|| "Nothing changes: the bin is empty.".into()),
+            false => listed.unwrap_or_else(|| "Nothing changes: the trash is empty.".into()),
         }
     }
 
     fn of_general_emptying(&self, before: u32) -> String {
-        let deleted = self.will_be_deleted(self.gone_before()..before, " at once");
+        let deleted = self.will_be_deleted(self.gone_before()..before, " immediately");
         format!(
-            "Spans in the bin that started before {} {deleted} Only a backup has them then.",
+            "Spans in the trash that started before {} {deleted} After that, only a backup can restore them.",
             Date(before)
         )
     }
@@ -135,12 +136,12 @@ impl<'a> Stock<'a> {
         let spans = format!("Spans that started before {}", Date(first_day));
         match period.is_zero() {
             true => format!(
-                "{spans} {} Only a backup has them then.",
-                self.will_be_deleted(days, " at once")
+                "{spans} {} After that, only a backup can restore them.",
+                self.will_be_deleted(days, " immediately")
             ),
             false => format!(
-                "{spans} {} They are out of sight at once, and stay in the bin for {period} unless their space is needed: until then \
-                 {undo}. Only a backup has them after that.",
+                "{spans} {} They disappear from queries immediately, and stay in the trash for {period} unless their \
+                 disk space is needed: until then, {undo}. After that, only a backup can restore them.",
                 self.will_be_deleted(days, "")
             ),
         }
@@ -157,14 +158,14 @@ impl<'a> Stock<'a> {
     }
 
     fn of_return(&self, first_day: u32) -> String {
-        let taken = format!("Spans from {} on will be taken again.", Date(first_day));
+        let taken = format!("Spans from {} on will be accepted again.", Date(first_day));
         let spans = (self.spans_of)(first_day.max(self.gone_before())..self.first_day);
         let back = match (self.bin.lots(), self.is_cluster) {
             ([], _) => String::new(),
-            (_, true) => format!(" Those in the bin come back, {spans} of them on this node."),
-            (_, false) => format!(" Those in the bin come back: {spans}."),
+            (_, true) => format!(" Spans in the trash will be restored, {spans} of them on this node."),
+            (_, false) => format!(" Spans in the trash will be restored: {spans}."),
         };
-        format!("{taken}{back} What was deleted does not come back.")
+        format!("{taken}{back} Permanently deleted spans are not restored.")
     }
 
     fn gone_before(&self) -> u32 {
@@ -199,7 +200,7 @@ fn of_listed(now: &ClusterState, next: &ClusterState) -> Option<String> {
     let changed = changed.map(|(tenant, own)| format!("{tenant} from {} on", Date(own.first_day)));
     let changed = listing(changed.collect())?;
     Some(format!(
-        "Tenants with a retention of their own will keep other days: {changed}."
+        "The retained date range will change for tenants with their own retention: {changed}."
     ))
 }
 
@@ -215,7 +216,7 @@ pub(super) fn of_change(now: &ClusterState, next: &ClusterState, stock: &Stock<'
     }
     if now.today != next.today {
         let today = Date(next.today.unwrap_or_default());
-        effects.push(format!("Age will be counted from {today} on."));
+        effects.push(format!("The reference date for retention will be {today}."));
     }
     let oldest = Date(next.oldest_day);
     effects.extend(stock.of_first_day(next.oldest_day));
@@ -234,8 +235,8 @@ pub(super) fn of_change(now: &ClusterState, next: &ClusterState, stock: &Stock<'
 pub(super) fn of_retention(now: u64, next: u64) -> String {
     let next = Period::from_secs(next);
     match now {
-        KEEPS_ALL => format!("Spans will be kept for {next}, not for ever."),
-        now => format!("Spans will be kept for {next}, not for {}.", Period::from_secs(now)),
+        KEEPS_ALL => format!("Spans will be kept for {next} instead of indefinitely."),
+        now => format!("Spans will be kept for {next} instead of {}.", Period::from_secs(now)),
     }
 }
 
@@ -245,12 +246,12 @@ fn of_copies(before: u8, next: &ClusterState) -> String {
     let members = next.members.values();
     let nodes = members.filter(|member| member.state == MemberState::Active).count();
     let means = match copies > before {
-        true => "More copies need more disk space and take time to create.",
-        false => "With fewer copies, fewer failures are enough to lose spans.",
+        true => "More replicas need more disk space and take time to create.",
+        false => "With fewer replicas, fewer failures are enough to lose spans.",
     };
     let lacking = match nodes < usize::from(copies) {
-        true => format!(" Until there are {copies} storage nodes ({nodes} now), each node has one copy."),
+        true => format!(" Until there are {copies} storage nodes ({nodes} now), each node has one replica."),
         false => String::new(),
     };
-    format!("The number of copies of each span will be {copies}, not {before}. {means}{lacking}")
+    format!("The replication factor will be {copies} instead of {before}. {means}{lacking}")
 }

@@ -22,58 +22,64 @@ pub(super) async fn keep(cluster: Arc<ClusterNode>) {
 }
 
 fn describe() {
-    describe_gauge!(
-        "vt_raft_is_leader",
-        "1 while this node leads the cluster: it decides what the storage nodes agree on"
-    );
-    describe_gauge!("vt_raft_term", "Grows whenever the storage nodes elect a leader");
+    describe_gauge!("vt_raft_is_leader", "1 while this node is the Raft leader");
+    describe_gauge!("vt_raft_term", "Current Raft term; increases with each leader election");
     describe_gauge!(
         "vt_raft_has_leader",
-        "1 while this node knows a leader that most of the voters follow"
+        "1 while this node knows a leader that has a quorum"
     );
     describe_gauge!(
         "vt_raft_applied_index",
-        "How far this node has followed the log of changes to the cluster's metadata"
+        "Index of the last Raft log entry that this node has applied"
     );
     describe_gauge!(
         "vt_cluster_version",
-        "Version of the cluster's metadata that this node knows; equal on all nodes but for a moment"
+        "Version of the cluster metadata on this node; differs between nodes only briefly"
     );
-    describe_gauge!("vt_cluster_epoch", "Grows whenever slots are given to other nodes");
+    describe_gauge!(
+        "vt_cluster_epoch",
+        "Placement epoch; increases whenever slots are reassigned to other nodes"
+    );
     describe_gauge!("vt_cluster_members", "Members of the cluster");
-    describe_gauge!("vt_cluster_live_members", "Members that the leader has heard of lately");
+    describe_gauge!(
+        "vt_cluster_live_members",
+        "Members that the leader has heard from recently"
+    );
     describe_gauge!(
         "vt_cluster_member_away",
-        "1 while the leader has not heard lately from the member with this address; not a number once it has left"
+        "1 while the leader has not heard recently from the member with this address; NaN once it has left"
     );
     describe_gauge!(
         "vt_cluster_out_of_sync_members",
-        "Members that are away, or miss something that was acknowledged"
+        "Members that are down or lack acknowledged writes"
     );
     describe_gauge!(
         "vt_cluster_under_replicated_slots",
-        "Slots with fewer copies on nodes that are there and miss nothing than the replication factor asks for"
+        "Slots with fewer live, in-sync replicas than the replication factor"
     );
     describe_gauge!(
         "vt_cluster_lost_slots",
-        "Slots whose older spans are on no node any more, until that is accepted"
+        "Slots whose older spans have no remaining replica, until the loss is accepted"
     );
     describe_gauge!(
         "vt_cluster_slots_to_copy",
-        "Copies of slots that are to be made because there are too few"
+        "Slot replicas that need to be created because of under-replication"
     );
-    describe_gauge!("vt_cluster_slots_to_move", "Copies of slots that are to change places");
+    describe_gauge!(
+        "vt_cluster_slots_to_move",
+        "Slot replicas that need to be moved to other nodes"
+    );
     describe_gauge!(
         "vt_cluster_parts_to_repair",
-        "Damaged parts of all storage nodes' stores that are to be fetched from replicas"
+        "Damaged parts on all storage nodes that need to be repaired from replicas"
     );
     describe_gauge!(
         "vt_cluster_in_sync",
-        "1 while this node has all that it should have, and the leader permits it to answer queries as complete"
+        "1 while this node has all its data and holds a lease from the leader to serve complete query results"
     );
     describe_gauge!(
         "vt_cluster_lease_seconds",
-        "For how long this node may still answer queries as complete without hearing from the leader"
+        "Time for which this node may still serve complete query results without hearing from the leader"
     );
     describe_counter!(
         "vt_unreadable_blocks_total",

@@ -28,8 +28,8 @@ const CONFIRMATION: Duration = Duration::from_secs(3);
 /// The longest that anybody may wait.
 const LONGEST: Duration = Duration::from_secs(3600);
 
-const TOO_FEW_VOTERS: &str = "if one more node goes away, the cluster can be changed no more: start those that are away, or wait until \
-                              others vote (`vtctl members` shows who does)";
+const TOO_FEW_VOTERS: &str = "the cluster loses its quorum if one more node goes down: start the nodes that are down, \
+    or wait until other nodes become voters (`vtctl members` shows the voters)";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

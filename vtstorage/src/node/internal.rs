@@ -41,7 +41,10 @@ async fn accept_damage(State(engine): State<Arc<Engine>>, trail: Trail) -> Respo
     let damaged = engine.damaged();
     trail.detail("damaged_parts", damaged.len());
     if !damaged.is_empty() {
-        tracing::warn!(parts = damaged.len(), "damage is accepted: what it held is given up");
+        tracing::warn!(
+            parts = damaged.len(),
+            "data loss accepted: the damaged data is discarded"
+        );
     }
     answer("accept_damage", engine.repaired(damaged).await)
 }

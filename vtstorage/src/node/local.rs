@@ -121,7 +121,7 @@ impl LocalNode {
 
     fn state(&self) -> Result<Arc<ClusterState>, WriteError> {
         let state = self.cluster.state();
-        state.ok_or_else(|| WriteError::Unavailable("the node has no cluster yet".into()))
+        state.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))
     }
 
     /// The state to write by and the permission, if the epoch of the write is open. A node that is behind waits for it.
@@ -165,7 +165,10 @@ impl LocalNode {
         let known = self.cluster.state().map_or(0, |state| state.version);
         let is_behind = known < query.version && !query.last_resort;
         if is_behind && !self.cluster.wait_version(query.version, CATCH_UP).await {
-            let why = format!("state {} of the cluster is not known here yet", query.version);
+            let why = format!(
+                "this node has not received version {} of the cluster state yet",
+                query.version
+            );
             return Err(QueryError::Unavailable(why));
         }
         is_held(&self.cluster, query)
@@ -195,17 +198,17 @@ impl LocalNode {
     async fn can_give(&self, pull: &Pull) -> Result<(), WriteError> {
         let unavailable = |why: &str| Err(WriteError::Unavailable(why.to_owned()));
         if !self.cluster.wait_version(pull.version, CATCH_UP).await {
-            return unavailable("the state of the transfer is not known here yet");
+            return unavailable("this node has not received the cluster state of the transfer yet");
         }
         let state = self.state()?;
         self.applied(&state);
         if !self.cluster.unmarked() || !state.holds(self.cluster.id(), &pull.extent) {
-            return unavailable("this node is out of sync, or no replica of what is asked for");
+            return unavailable("this node is out of sync, or is not a replica of the requested data");
         }
         let last = pull.extent.ranges.iter().map(|range| range.epochs.1).max();
         match self.epochs.quiet(last.unwrap_or_default(), QUIET).await {
             true => Ok(()),
-            false => unavailable("spans are still being written under the epochs that are asked for"),
+            false => unavailable("spans are still being written in the requested epochs"),
         }
     }
 }
@@ -213,7 +216,7 @@ impl LocalNode {
 /// Refuses what was planned by an older state and lies elsewhere by the present one. The catalogue is not cut by slots.
 fn is_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), QueryError> {
     let Some(state) = cluster.state() else {
-        return Err(QueryError::Unavailable("the node has no cluster yet".into()));
+        return Err(QueryError::Unavailable("this node has not joined a cluster yet".into()));
     };
     let is_cut_by_slots = !matches!(query.plan.shape, Shape::Catalogue(_));
     match !is_cut_by_slots || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
@@ -252,7 +255,7 @@ impl StorageNode for LocalNode {
         }
         // Once it has left, nobody asks it for hints, and the target would pass for complete.
         if self.leaves(&state) {
-            return Err(WriteError::Unavailable("this node leaves the cluster".to_owned()));
+            return Err(WriteError::Unavailable("this node is leaving the cluster".to_owned()));
         }
         let kept = self.hints.put(target, write).await;
         drop(pass);
@@ -330,12 +333,14 @@ impl PeerNode for LocalNode {
         let is_lost = write.slots().all(|slot| state.placement.is_lost(slot, write.epoch));
         if is_lost || !self.is_known(&state) {
             // Its sender hears of that soon, and gives it to those who have the slots now.
-            let why = "the disk that this was for is lost".to_owned();
+            let why = "the disk that this write was addressed to is lost".to_owned();
             return Err(WriteError::Unavailable(why));
         }
         // Its epoch may have closed a day.
         if state.epoch < write.epoch && (state.keeping.rules.is_some() || state.keeping.closed_before() > 0) {
-            return Err(WriteError::Unavailable("this node is behind".to_owned()));
+            return Err(WriteError::Unavailable(
+                "this node has not caught up with the cluster state".to_owned(),
+            ));
         }
         self.replicas.follow(&state);
         let replicas = &self.replicas;

@@ -188,12 +188,13 @@ fn security(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, Credential
     let has_secret = config.secret.cluster_secret_file.is_some();
     if users.is_some() && authorities.is_none() && !has_secret {
         tracing::warn!(
-            "users have no say between nodes: without --cluster.secretFile whoever comes as a node is let in"
+            "user authentication does not apply between nodes: without --cluster.secretFile, any client can connect as a node"
         );
     }
     if has_secret && config.cluster.cluster_secret_optional {
         tracing::warn!(
-            "--cluster.secretOptional: nodes without the cluster's secret are let in until this node starts without the flag"
+            "--cluster.secretOptional: nodes without the cluster secret are accepted until this node is restarted \
+             without the flag"
         );
     }
     let credentials = config.secret.credentials()?;
@@ -398,7 +399,7 @@ fn membership(
 ) -> Result<Membership, RunError> {
     let stats = store.engine.stats();
     let addr = config.cluster.advertised(bound)?;
-    tracing::info!(addr, "other nodes reach this one here");
+    tracing::info!(addr, "advertising this address to other nodes");
     Ok(Membership {
         about: About {
             addr,

@@ -17,7 +17,8 @@ pub(super) fn of_drain(state: &ClusterState, node: NodeId) -> String {
 pub(super) fn of_removal(state: &ClusterState, node: NodeId, leaves: bool) -> String {
     match leaves {
         true => format!(
-            "{} holds no spans. It will be removed from the cluster for good, and writes that it stores for other nodes are lost.",
+            "{} holds no spans. It will be permanently removed from the cluster, and any hints (writes that it stores \
+             for other nodes) will be lost.",
             addr(state, node)
         ),
         false => format!(
@@ -31,8 +32,8 @@ pub(super) fn of_removal(state: &ClusterState, node: NodeId, leaves: bool) -> St
 /// Of having others take the place of a node that is away.
 pub(super) fn of_replacement(state: &ClusterState, node: NodeId) -> String {
     format!(
-        "The cluster will no longer wait for {}: the other nodes will make new copies of its spans at once, not only after \
-         --cluster.repairAfter.",
+        "The cluster will no longer wait for {}: the other nodes will create new replicas of its spans immediately, \
+         instead of after --cluster.repairAfter.",
         addr(state, node)
     )
 }
@@ -41,7 +42,8 @@ pub(super) fn of_replacement(state: &ClusterState, node: NodeId) -> String {
 pub(super) fn of_accepted_loss(state: &ClusterState) -> String {
     match loss_per_day(state, |entry| entry.replicas.is_empty()) {
         Some(days) => format!(
-            "Spans that no node has any more will be discarded for good, and results without them will count as complete:{days}"
+            "Spans with no remaining replica will be permanently discarded, and results without them will count as \
+             complete:{days}"
         ),
         None => "No spans are lost as far as the cluster knows: this changes nothing.".to_owned(),
     }
@@ -50,9 +52,9 @@ pub(super) fn of_accepted_loss(state: &ClusterState) -> String {
 /// Of a forced recovery without the voters at these addresses.
 pub(super) fn of_forced_recovery(state: &ClusterState, lost_voters: &[String], was_left_behind: bool) -> String {
     let mut effect = format!(
-        "The cluster will go on from this node, without the votes of {}. Do this only if their disks are lost: if one of them can \
-         be started again, start it instead, and if they run and are only cut off, wait for the network. This node will end. Its \
-         supervisor, or you, must start it again.",
+        "The cluster will be recovered from this node, without the votes of {}. Do this only if their disks are lost: \
+         if one of them can be restarted, restart it instead, and if they are running but unreachable, wait for the \
+         network to recover. This node will exit. You or its supervisor must restart it.",
         lost_voters.join(", ")
     );
     if state.bucket.home.is_some() {
@@ -62,8 +64,8 @@ pub(super) fn of_forced_recovery(state: &ClusterState, lost_voters: &[String], w
     }
     if was_left_behind {
         effect.push_str(
-            " Others may have gone on without this node: what was stored meanwhile is lost, if no other node has it. Answers without \
-             it will count as partial until `vtctl discard-lost-spans`.",
+            " Other nodes may have continued without this node: spans stored in the meantime are lost unless another \
+             node has them. Results without them will be marked as partial until you run `vtctl discard-lost-spans`.",
         );
     }
     let is_lost_voter = |node: &NodeId| lost_voters.contains(&addr(state, *node));

@@ -107,7 +107,12 @@ fn member(
     asked: Asked<Which>,
 ) -> Result<(NodeId, std::sync::Arc<ClusterState>), Box<Response>> {
     let Json(which) = asked.map_err(|why| Box::new(error(StatusCode::BAD_REQUEST, why.body_text())))?;
-    let no_cluster = || Box::new(error(StatusCode::SERVICE_UNAVAILABLE, "the node has no cluster yet"));
+    let no_cluster = || {
+        Box::new(error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        ))
+    };
     let state = status.cluster.state().ok_or_else(no_cluster)?;
     let unknown = || {
         let why = format!("{} is neither the id nor the address of a member", which.node);
@@ -193,7 +198,7 @@ async fn remove(State(status): State<Status>, trail: Trail, order: Asked<Order>)
         return told_if(&status, possible, &effect).await;
     }
     if let Err(why) = status.cluster.forsake_hints(node, leaves).await {
-        return failed(why, "`vtctl members` shows whether the node is still there");
+        return failed(why, "`vtctl members` shows whether the node is still a member");
     }
     match leaves {
         true => carry_out(&status, Command::Remove { node }).await,
@@ -250,7 +255,7 @@ async fn repair(State(status): State<Status>, trail: Trail, asked: Asked<Repair>
         (None, true, false) => carry_out(&status, Command::AcceptLoss).await,
         _ => error(
             StatusCode::BAD_REQUEST,
-            "give one of \"node\", \"accept_loss\": true and \"majority\": true",
+            "specify one of \"node\", \"accept_loss\": true and \"majority\": true",
         ),
     }
 }
@@ -265,7 +270,7 @@ async fn replace(status: &Status, node: NodeId, effect: Option<String>) -> Respo
     if live.contains(&node) {
         let state = status.cluster.state();
         let addr = state.map_or_else(|| node.to_string(), |state| addr(&state, node));
-        let why = format!("{addr} is not away: drain it instead (`vtctl drain {addr}`)");
+        let why = format!("{addr} is not down: drain it instead (`vtctl drain {addr}`)");
         return error(StatusCode::CONFLICT, why);
     }
     if let Some(effect) = effect {
@@ -290,7 +295,7 @@ async fn repair_majority(status: &Status, dry_run: bool) -> Response {
         );
     }
     match status.cluster.begin_anew().await {
-        Ok(()) => Json(json!({ "note": "this node ends now, and leads the cluster when it is started again" }))
+        Ok(()) => Json(json!({ "note": "this node is exiting, and will become the leader when it is restarted" }))
             .into_response(),
         Err(why) => error(StatusCode::INTERNAL_SERVER_ERROR, why),
     }
@@ -334,7 +339,7 @@ fn where_to_look(order: &Command) -> &'static str {
             "`vtctl members` shows the state of the node; `vtctl join` makes it active again"
         }
         Command::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",
-        Command::AcceptLoss => "Give the order again: it does nothing when there is nothing to accept",
-        _ => "`vtctl members` shows whether it did",
+        Command::AcceptLoss => "Retry the request: it does nothing if there is no loss to accept",
+        _ => "`vtctl members` shows whether the change was applied",
     }
 }

@@ -89,7 +89,7 @@ impl Readiness {
                         tracing::warn!("not ready: {why}");
                     }
                     Some(why) => tracing::info!("not ready: {why}"),
-                    None => tracing::info!("ready: this node misses nothing"),
+                    None => tracing::info!("ready: this node is in sync"),
                 }
             }
             lifecycle.hold_up(why.map(|why| why.to_string()));
@@ -136,17 +136,17 @@ impl Lasting {
 /// Why a node is not ready.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 enum Lacks {
-    #[error("it started a moment ago")]
+    #[error("it has just started")]
     Start,
-    #[error("it has not heard from the cluster yet what it missed")]
+    #[error("it has not yet learned from the cluster which writes it missed")]
     News,
-    #[error("it missed writes, and has not got all of them yet")]
+    #[error("it has not yet received all the writes that it missed")]
     Writes,
-    #[error("{0} copies of slots that others lost are still to be made on it")]
+    #[error("it still has to create {0} slot replicas that other nodes lost")]
     Copies(usize),
-    #[error("{0} damaged parts of its store are still to be fetched from replicas")]
+    #[error("{0} damaged parts of its data still have to be repaired from replicas")]
     Parts(usize),
-    #[error("it has yet to carry out erasure {0}, and answers no reads")]
+    #[error("it serves no reads until it has applied erasure {0}")]
     Erasure(u64),
     /// It may miss something without knowing it
     #[error(transparent)]

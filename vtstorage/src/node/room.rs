@@ -15,11 +15,11 @@ pub(super) struct Told {
 fn describe() {
     metrics::describe_gauge!(
         "vt_cluster_node_crowded",
-        "1 while other nodes have this node's share of the spans, because its disk has no room for it (--cluster.maxDiskUsagePercent)"
+        "1 while other nodes hold this node's share of the spans because of disk pressure (--cluster.maxDiskUsagePercent)"
     );
     metrics::describe_gauge!(
         "vt_cluster_partitions_deleted_for_room",
-        "Days that are young enough to be kept, and that all nodes have deleted because a disk had no room for them"
+        "Partitions within the retention that all nodes have deleted because a disk had too little free space"
     );
 }
 
@@ -40,10 +40,10 @@ impl Told {
         metrics::gauge!("vt_cluster_node_crowded").set(f64::from(u8::from(is_crowded)));
         match (std::mem::replace(&mut self.is_crowded, is_crowded), is_crowded) {
             (false, true) => tracing::warn!(
-                "this disk has no room for the node's share of the spans (--cluster.maxDiskUsagePercent): the other nodes take it \
-                 over. The node gets it back by itself when there is room"
+                "disk pressure (--cluster.maxDiskUsagePercent): other nodes are taking over this node's share of the \
+                 spans. The node gets its share back automatically when it has enough free disk space"
             ),
-            (true, false) => tracing::info!("this disk has room again: the node gets its share of the spans"),
+            (true, false) => tracing::info!("disk pressure has ended: this node gets its share of the spans again"),
             _ => {}
         }
     }
@@ -59,8 +59,8 @@ impl Told {
             tracing::warn!(
                 oldest_day = %Date(state.oldest_day_with_room),
                 early,
-                "all nodes delete the spans of earlier days before their time: a node uses more disk space than its --retention.maxDisk \
-                 flags allow, and the other nodes have no room for its spans"
+                "all nodes are deleting the oldest partitions before their retention ends: a node exceeds its \
+                 --retention.maxDisk limit, and the other nodes have too little free disk space for its spans"
             );
         }
     }

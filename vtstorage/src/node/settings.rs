@@ -113,7 +113,7 @@ impl Told {
         };
         if differing != self.differing {
             for flag in &differing {
-                tracing::warn!("a flag of this node differs from the cluster's settings, which count: {flag}");
+                tracing::warn!("a flag of this node differs from the cluster settings, which take precedence: {flag}");
             }
             self.differing = differing;
         }
@@ -176,7 +176,7 @@ impl Change {
         match (asked.next(), asked.next()) {
             (Some(command), None) => command,
             _ => Err(
-                "give one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
+                "specify one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
                  max_disk_space_usage_bytes"
                     .into(),
             ),
@@ -241,9 +241,9 @@ fn of_limit(limit: DiskLimit, now: &ClusterState) -> Result<Command, String> {
 }
 
 /// For whoever takes a limit of the disk for a setting.
-pub(super) const NOT_ASKED: &str = "no storage node waits for this limit. Limits of the disk are set by the flags \
-     --retention.maxDiskUsagePercent and --retention.maxDiskSpaceUsageBytes, and only have to be accepted here if they would \
-     delete spans at once";
+pub(super) const NOT_ASKED: &str = "no storage node is waiting for confirmation of this limit. Set disk limits with the flags \
+     --retention.maxDiskUsagePercent and --retention.maxDiskSpaceUsageBytes; they need confirmation here only if they \
+     would delete spans immediately";
 
 fn wrong_day(day: u32, today: u32) -> String {
     let (day, today) = (Date(day).to_string(), Date(today).to_string());
@@ -253,8 +253,9 @@ fn wrong_day(day: u32, today: u32) -> String {
 pub(super) fn not_kept_from(day: u32, oldest: u32) -> String {
     let (day, oldest) = (Date(day), Date(oldest));
     format!(
-        "spans from {oldest} on are kept, and kept_from={day} would not delete any: it is for days before {oldest} that were given \
-         up because a disk was full, brings them back from the bin, and has late spans of them taken again. A shorter retention deletes spans"
+        "spans from {oldest} on are kept, and kept_from={day} would not delete any. It applies to partitions before \
+         {oldest} that were dropped because a disk was full: it restores them from the trash and accepts late spans \
+         for them again. To delete spans, shorten the retention"
     )
 }
 
@@ -268,7 +269,10 @@ async fn change_settings(
         Err(why) => return error(StatusCode::BAD_REQUEST, why.body_text()),
     };
     if status.cluster.state().is_none() {
-        return error(StatusCode::SERVICE_UNAVAILABLE, "the node has no cluster yet");
+        return error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        );
     }
     // Some commands carry all settings: from a node that is behind, they would undo what others have changed.
     let state = match status.cluster.newest_state().await {
@@ -293,7 +297,7 @@ async fn change_settings(
     match propose(&status.cluster, command).await {
         Ok(_) => Json(with_waiting(&status, &next)).into_response(),
         Err(ProposeError::Refused(why)) => error(StatusCode::BAD_REQUEST, why),
-        Err(why) => not_done(why, "`vtctl settings` shows what they are"),
+        Err(why) => not_done(why, "`vtctl settings` shows the current settings"),
     }
 }
 
@@ -374,22 +378,23 @@ mod tests {
         for (body, effect) in [
             (
                 r#"{"replication_factor":1}"#,
-                "The number of copies of each span will be 1, not 2. With fewer copies, fewer failures are enough to lose spans.",
+                "The replication factor will be 1 instead of 2. With fewer replicas, fewer failures are enough to \
+                 lose spans.",
             ),
             (
                 r#"{"replication_factor":3}"#,
-                "The number of copies of each span will be 3, not 2. More copies need more disk space and take time to create. \
-                 Until there are 3 storage nodes (2 now), each node has one copy.",
+                "The replication factor will be 3 instead of 2. More replicas need more disk space and take time to \
+                 create. Until there are 3 storage nodes (2 now), each node has one replica.",
             ),
-            (r#"{"retention":"30d"}"#, "Spans will be kept for 30d, not for 7d."),
+            (r#"{"retention":"30d"}"#, "Spans will be kept for 30d instead of 7d."),
             (
                 r#"{"retention":"1d"}"#,
-                "Spans will be kept for 1d, not for 7d. Spans that started before 2026-12-18 will be deleted on all storage \
-                 nodes at once, 17 of them on this one. Only a backup has them then.",
+                "Spans will be kept for 1d instead of 7d. Spans that started before 2026-12-18 will be deleted on all \
+                 storage nodes immediately, 17 of them on this one. After that, only a backup can restore them.",
             ),
             (
                 r#"{"kept_from":"2026-12-13"}"#,
-                "Spans from 2026-12-13 on will be taken again. What was deleted does not come back.",
+                "Spans from 2026-12-13 on will be accepted again. Permanently deleted spans are not restored.",
             ),
             (
                 r#"{"today":"2026-12-20"}"#,
@@ -399,7 +404,9 @@ mod tests {
             assert_eq!(asked(body).as_deref(), Ok(effect), "{body}");
         }
         let jump = asked(r#"{"today":"2027-01-20"}"#).unwrap();
-        assert!(jump.starts_with("Age will be counted from 2027-01-20 on. Spans that started before 2027-01-12 will"));
+        assert!(jump.starts_with(
+            "The reference date for retention will be 2027-01-20. Spans that started before 2027-01-12 will"
+        ));
     }
 
     #[test]
@@ -409,19 +416,20 @@ mod tests {
         for (body, effect) in [
             (
                 r#"{"retention":"1d"}"#,
-                "Spans will be kept for 1d, not for 7d. Spans that started before 2026-12-18 will be deleted on all storage nodes, 17 \
-                 of them on this one. They are out of sight at once, and stay in the bin for 12h unless their space is needed: until \
-                 then the former setting brings them back. Only a backup has them after that.",
+                "Spans will be kept for 1d instead of 7d. Spans that started before 2026-12-18 will be deleted on all \
+                 storage nodes, 17 of them on this one. They disappear from queries immediately, and stay in the \
+                 trash for 12h unless their disk space is needed: until then, you can restore them by reverting the \
+                 setting. After that, only a backup can restore them.",
             ),
             (
                 r#"{"kept_from":"2026-12-13"}"#,
-                "Spans from 2026-12-13 on will be taken again. Those in the bin come back, 51 of them on this node. What was deleted \
-                 does not come back.",
+                "Spans from 2026-12-13 on will be accepted again. Spans in the trash will be restored, 51 of them on \
+                 this node. Permanently deleted spans are not restored.",
             ),
             (
                 r#"{"bin":"empty"}"#,
-                "Spans in the bin that started before 2026-12-17 will be deleted on all storage nodes at once, 51 of them on this \
-                 one. Only a backup has them then.",
+                "Spans in the trash that started before 2026-12-17 will be deleted on all storage nodes immediately, \
+                 51 of them on this one. After that, only a backup can restore them.",
             ),
         ] {
             let said = asked_of(before.clone(), Period::from_secs(12 * 3_600), body);
@@ -429,7 +437,7 @@ mod tests {
         }
         assert_eq!(
             asked(r#"{"bin":"empty"}"#).as_deref(),
-            Ok("Nothing changes: the bin is empty.")
+            Ok("Nothing changes: the trash is empty.")
         );
         assert!(asked(r#"{"bin":"full"}"#).is_err());
     }
@@ -439,7 +447,7 @@ mod tests {
         for (body, part) in [
             (r#"{"replication_factor":17}"#, "more than 16"),
             (r#"{"replication_factor":0}"#, "at least 1"),
-            (r#"{"today":"2027-01-22"}"#, "agree that it is 2027-01-20"),
+            (r#"{"today":"2027-01-22"}"#, "agree that today is 2027-01-20"),
             (r#"{"kept_from":"2026-12-18"}"#, "because a disk was full"),
         ] {
             let refused = asked(body).unwrap_err();

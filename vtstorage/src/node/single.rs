@@ -116,7 +116,7 @@ fn waiting(single: &SingleSettings) -> Vec<Item> {
 fn effect_of(engine: &Engine, seconds: u64) -> String {
     let now = engine.retention().now;
     let period = match now == seconds {
-        true => "Spans are kept for as long as before.".to_owned(),
+        true => "The retention does not change.".to_owned(),
         false => of_retention(now, seconds),
     };
     let stock = Stock::of_single(engine);
@@ -172,7 +172,8 @@ impl Change {
         match (asked.next(), asked.next()) {
             (Some(order), None) => order,
             _ => Err(
-                "give one of retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes".into(),
+                "specify one of retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes"
+                    .into(),
             ),
         }
     }
@@ -186,7 +187,8 @@ impl Order {
             Self::Keep { seconds } => effect_of(engine, seconds),
             Self::KeepAgainFrom(day) => {
                 let first_day = day.max(engine.first_day_by_age());
-                let unchanged = || "Nothing changes: no such day is in the bin for a limit of the disk.".to_owned();
+                let unchanged =
+                    || "Nothing changes: no such partition was moved to the trash by a disk limit.".to_owned();
                 let general = stock.of_first_day(first_day.min(stock.first_day));
                 let effect = sentences([general, stock.of_listed_return(day)]);
                 if effect.is_empty() { unchanged() } else { effect }
@@ -225,7 +227,7 @@ async fn change(
         },
         Err(why) => {
             let why = format!(
-                "{}. A vtsingle has no other settings: those are of a cluster",
+                "{}. vtsingle has no other settings: the others apply only to a cluster",
                 why.body_text()
             );
             return error(StatusCode::BAD_REQUEST, why);
@@ -240,7 +242,7 @@ async fn change(
         return Json(json!({ "settings": settings_json(&single), "effect": effect })).into_response();
     }
     trail.detail("effect", &effect);
-    tracing::warn!("an operator changes the settings. {effect}");
+    tracing::warn!("an operator is changing the settings. {effect}");
     match order.carry_out(engine).await {
         Ok(()) => Json(settings_json(&single)).into_response(),
         Err(why) => error(StatusCode::SERVICE_UNAVAILABLE, why),
@@ -307,7 +309,9 @@ mod tests {
         );
         let (_, answer) = asked(&engine, r#"{"retention":"20d","dry_run":true}"#).await;
         assert!(
-            answer["effect"].to_string().contains("Those in the bin come back: 10."),
+            answer["effect"]
+                .to_string()
+                .contains("Spans in the trash will be restored: 10."),
             "{answer}"
         );
         let (_, answer) = asked(&engine, r#"{"bin":"empty"}"#).await;

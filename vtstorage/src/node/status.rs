@@ -73,7 +73,7 @@ fn as_of(cluster: &ClusterNode) -> Option<String> {
 
 /// For whoever asks a node that was drained.
 const DONE: &str =
-    "the asked node has left the cluster, and nobody needs what it holds: its service can be stopped and disabled";
+    "this node has left the cluster, and its data is no longer needed: you can stop and disable its service";
 
 /// What to do about the asked node, if anything.
 fn note(status: &Status) -> Option<String> {
@@ -85,8 +85,9 @@ fn note(status: &Status) -> Option<String> {
     trouble.or_else(|| {
         let addr = node.strayed()?;
         Some(format!(
-            "{addr} had gone on without the others (`vtctl unsafe-force-recovery`). It comes back by itself, with what was stored there \
-             meanwhile: there is nothing to do but to start its process again, should nobody else do that"
+            "{addr} was force-recovered without the other nodes (`vtctl unsafe-force-recovery`). It rejoins \
+             automatically, with the spans that it stored in the meantime. No action is needed, except to restart its \
+             process if no supervisor does"
         ))
     })
 }
@@ -256,7 +257,10 @@ async fn raft(State(status): State<Status>) -> Response {
 /// Reads all that the node holds.
 async fn digest(State(status): State<Status>) -> Response {
     let Some(state) = status.cluster.state() else {
-        return error(StatusCode::SERVICE_UNAVAILABLE, "the node has no cluster yet");
+        return error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node has not joined a cluster yet",
+        );
     };
     let digests = match Leaf(&status.engine).digest(Extent::all(state.settings.slots)).await {
         Ok(digests) => digests,

@@ -88,7 +88,7 @@ impl LocalStore for Store {
             let engine = self.engine.clone();
             tokio::spawn(async move {
                 if let Err(why) = engine.accept_limits().await {
-                    tracing::warn!(%why, "a limit of the disk that an operator has accepted cannot be written down yet");
+                    tracing::warn!(%why, "cannot persist a confirmed disk limit yet");
                 }
             });
         }

@@ -9,34 +9,36 @@ use std::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum Trouble {
     #[error(
-        "{0}: this node stores nothing until it does. Check the disk, or the server of a network volume; starting the node again does \
-         not help"
+        "{0}: this node cannot store data until the disk recovers. Check the disk, or the server of a network volume; \
+         restarting the node does not help"
     )]
     Disk(SilentDisk),
     #[error(
-        "the cluster has split: {own} and {rival} go on without each other, as `vtctl unsafe-force-recovery` was carried out on two nodes. \
-         Choose one of them to go on. Stop the other one, move its --storageDataPath away, and start it: it joins the first"
+        "split brain: {own} and {rival} run independently, because `vtctl unsafe-force-recovery` was run on two \
+         nodes. Choose one of them to keep. Stop the other one, move its --storageDataPath away, and start it: it \
+         joins the first"
     )]
     Split { own: String, rival: String },
     #[error(
-        "this node was removed from the cluster while it was cut off, and joins again as a new node. If it does not within a minute, its \
-         log says why"
+        "this node was removed from the cluster while it was unreachable, and is rejoining as a new node. If it has \
+         not rejoined within a minute, check its log"
     )]
     Removed,
     #[error(
-        "this node had gone on without the others (`vtctl unsafe-force-recovery`). It is back, and the cluster takes in now what was stored \
-         here meanwhile"
+        "this node was force-recovered without the other nodes (`vtctl unsafe-force-recovery`). It has rejoined, and \
+         the cluster is importing the spans that it stored in the meantime"
     )]
     Back,
     #[error(
-        "{own} does not hear from most of the storage nodes that vote{}. Start those that are down. If they run, {own} is cut off \
-         from them: mend the network, and ask one of them how the cluster is (`vtctl status --addr`)",
+        "{own} cannot reach a quorum of the voting storage nodes{}. Start those that are down. If they are running, \
+         {own} is cut off from them: fix the network, and get the cluster status from one of them (`vtctl status \
+         --addr`)",
         others(.voters)
     )]
     CutOff { own: String, voters: Vec<String> },
     #[error(
-        "{0} is behind the cluster, so that the leader does not let it answer queries. It catches up by itself; if it does not, its \
-         log says why"
+        "{0} is behind the cluster, so the leader does not let it serve queries. It catches up automatically; if it \
+         does not, check its log"
     )]
     Behind(String),
 }
@@ -109,11 +111,11 @@ mod tests {
         for (trouble, parts) in [
             (
                 Trouble::Disk(disk),
-                ["/var/lib/vt has not answered for 34 s", "network volume"],
+                ["/var/lib/vt has not responded for 34 s", "network volume"],
             ),
             (
                 Trouble::CutOff { own: own(), voters },
-                ["n1:1 does not hear", "(n2:1, n3:1)"],
+                ["n1:1 cannot reach a quorum", "(n2:1, n3:1)"],
             ),
             (
                 Trouble::Split {

@@ -75,8 +75,8 @@ pub(super) fn keeps_all() -> Item {
     Item {
         flag: "--retentionPeriod (not given)".into(),
         addrs: Vec::new(),
-        effect: "No span is deleted for its age. The earlier release did not write down for how long it kept spans, and the default \
-                 would delete some of them. Say for how long they shall be kept, as with this command."
+        effect: "No spans expire. The previous release did not record its retention, and the default retention would \
+             delete some spans. Set the retention explicitly, for example with this command."
             .into(),
         accept: "vtctl settings retention=30d --yes".into(),
     }
@@ -111,7 +111,7 @@ impl ToldWaiting {
         if !std::mem::replace(&mut self.is_described, true) {
             describe_gauge!(
                 "vt_settings_waiting",
-                "Flags that would delete spans, or copies of them, and wait until an operator accepts them"
+                "Flag changes that would delete spans or replicas and need confirmation"
             );
         }
         gauge!("vt_settings_waiting").set(items.len() as f64);
@@ -126,10 +126,10 @@ impl ToldWaiting {
                 } = item;
                 let of = match item.addrs.as_slice() {
                     [] => String::new(),
-                    addrs => format!(" of {}", addrs.join(", ")),
+                    addrs => format!(" on {}", addrs.join(", ")),
                 };
                 tracing::warn!(
-                    "{flag}{of} deletes nothing yet: it waits for an operator, and `{accept}` accepts it. {effect}"
+                    "{flag}{of} needs confirmation and deletes nothing yet: run `{accept}` to confirm it. {effect}"
                 );
             }
         }

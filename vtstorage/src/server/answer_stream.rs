@@ -66,7 +66,7 @@ async fn encode(part: Result<NodePart, QueryError>, schema: Schema) -> Result<Ve
     let (sender, encoded) = oneshot::channel();
     // Freeing a large part takes long: nobody waits for it, nor whether anybody still listens.
     tokio::task::spawn_blocking(move || drop(sender.send(answer_frames::frames(part, schema))));
-    let lost = |_| QueryError::Storage("a part of the answer was not encoded".to_owned());
+    let lost = |_| QueryError::Storage("cannot encode part of the response".to_owned());
     encoded.await.map_err(lost)?
 }
 

@@ -6,25 +6,24 @@ use common::config::ByteSize;
 /// How much other nodes may ask for at a time.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct ServerConfig {
-    /// Maximum number of queries from other nodes that run at the same time. Further ones are refused. 0: 128 for
-    /// each CPU, but at least 2048
+    /// Maximum number of concurrent queries from other nodes. Additional queries are rejected. 0: 128 per CPU, but at
+    /// least 2048
     #[arg(long = "storage.maxConcurrentQueries", default_value_t = 0)]
     pub storage_max_concurrent_queries: usize,
 
-    /// Maximum memory for one query from another node, unless that node asks for less. Unless --storage.maxQueryMemory is set,
-    /// one query gets at most half of what there is for all
+    /// Maximum memory for one query from another node, unless that node requests a lower limit. If
+    /// --storage.maxQueryMemory is not set, one query gets at most half of the total query memory
     #[arg(long = "storage.maxMemoryPerQuery", default_value = "512MiB")]
     pub storage_max_memory_per_query: ByteSize,
 
-    /// Memory that all queries from other nodes may use together. When it runs short, large queries wait for the oldest of
-    /// them. 0: --storage.maxMemoryPerQuery times the number of CPUs, at least 4 and at most 16 times, but no more than half
-    /// of the available memory, which is that of the machine or the limit of the container. Memory for received spans is set
-    /// aside first
+    /// Total memory for all queries from other nodes. When it runs low, large queries wait for the oldest one to
+    /// finish. 0: --storage.maxMemoryPerQuery times the number of CPUs (a factor from 4 to 16), but at most half of the
+    /// available memory (the machine's memory or the container's limit). Memory for ingested spans is reserved first
     #[arg(long = "storage.maxQueryMemory", default_value = "0")]
     pub storage_max_query_memory: ByteSize,
 
-    /// Maximum size of all writes from other nodes that are processed at the same time. Further ones are told to retry
-    /// later
+    /// Maximum total size of the writes from other nodes that are processed concurrently. Senders of additional writes
+    /// are told to retry later
     #[arg(long = "storage.maxWriteBytesInFlight", default_value = "256MiB")]
     pub storage_max_write_bytes_in_flight: ByteSize,
 

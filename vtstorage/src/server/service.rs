@@ -109,7 +109,7 @@ impl StorageService {
         tracing::info!(
             all = memory.limit(),
             each = memory.per_query(),
-            "bytes of memory that queries may take"
+            "memory limits for queries, in bytes"
         );
         Self {
             node,
@@ -183,7 +183,8 @@ impl Storage for StorageService {
 
     async fn hint(&self, frames: Request<Streaming<WriteFrame>>) -> Result<Response<Done>, Status> {
         let keep = |node: Arc<dyn PeerNode>, write, hint: Option<(NodeId, u64)>| async move {
-            let (target, generation) = hint.ok_or_else(|| WriteError::Invalid("a hint for nobody".to_owned()))?;
+            let (target, generation) =
+                hint.ok_or_else(|| WriteError::Invalid("the hint has no target node".to_owned()))?;
             match generation {
                 NO_MARK => node.relay(target, write).await,
                 _ => node.hint(target, generation, write).await,
@@ -225,7 +226,7 @@ impl Storage for StorageService {
         let refused = |error: QueryError| status::of_query(&error);
         let Ok(turn) = self.queries.clone().try_acquire_owned() else {
             let reason = format!(
-                "storage node {} answers as many queries as it may at a time (--storage.maxConcurrentQueries)",
+                "storage node {} has reached its limit of concurrent queries (--storage.maxConcurrentQueries)",
                 self.host.greeting().node
             );
             return Err(refused(QueryError::Overloaded(reason)));
@@ -255,7 +256,8 @@ impl Storage for StorageService {
 
     async fn erase(&self, call: Request<Streaming<proto::EraseFrame>>) -> Result<Response<Self::EraseStream>, Status> {
         let eraser = self.node.eraser();
-        let eraser = eraser.ok_or_else(|| Status::unimplemented("this node's store cannot erase"))?;
+        let eraser =
+            eraser.ok_or_else(|| Status::unimplemented("this node's storage backend does not support erasure"))?;
         let frames = erase_frames::answer(&*eraser, call.into_inner()).await?;
         Ok(Response::new(stream::iter(frames).map(Ok).boxed()))
     }

@@ -45,7 +45,7 @@ impl Room {
 pub(super) async fn take(mut frames: Streaming<WriteFrame>, room: &Room) -> Result<Taken, Status> {
     let refused = |error: WriteError| status::of_write(&error);
     let first = frames.message().await?;
-    let first = first.ok_or_else(|| refused(WriteError::Invalid("a write between nodes without frames".to_owned())))?;
+    let first = first.ok_or_else(|| refused(WriteError::Invalid("a write between nodes has no frames".to_owned())))?;
     let bytes = first.head.as_ref().map_or(0, |head| head.payload_length);
     let reserved = room.reserve(bytes).map_err(refused)?;
     let mut assembly = write_frames::Assembly::begin(first).map_err(refused)?;

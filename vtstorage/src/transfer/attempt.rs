@@ -27,13 +27,13 @@ pub(super) const SILENCE: Duration = Duration::from_secs(60);
 pub(super) enum Failed {
     #[error(transparent)]
     Propose(#[from] ProposeError),
-    #[error("its source: {0}")]
+    #[error("source node: {0}")]
     Source(WriteError),
-    #[error("storing: {0}")]
+    #[error("cannot store the spans: {0}")]
     Store(WriteError),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("it was given up")]
+    #[error("the attempt was aborted")]
     GivenUp,
     #[error("{0}")]
     Other(&'static str),
@@ -54,11 +54,11 @@ impl Node {
             Event::TransferBegun { id: begun, attempt } if *begun == id => Some(*attempt),
             _ => None,
         });
-        let attempt = attempt.ok_or(Failed::Other("it was not begun"))?;
+        let attempt = attempt.ok_or(Failed::Other("the attempt was not started"))?;
         let version = begun.applied.version;
         // The leader has applied it; this node may not have. What is dropped below must go by a state that knows this attempt.
         if !self.cluster.wait_version(version, CATCH_UP).await {
-            return Err(Failed::Other("this node is behind"));
+            return Err(Failed::Other("this node has not caught up with the cluster state"));
         }
         let state = self.cluster.state();
         // As it is now: slots may have been taken out of it.
@@ -68,7 +68,12 @@ impl Node {
         // As of the version above this node is no replica, and only an attempt that is begun later can make it one.
         let left = self.replicas.discard(extent.clone()).await?;
         if left > 0 {
-            tracing::info!(id, attempt, spans = left, "dropped what an earlier attempt has left");
+            tracing::info!(
+                id,
+                attempt,
+                spans = left,
+                "dropped the spans left by an earlier transfer attempt"
+            );
         }
         let pull = Pull {
             extent,
@@ -91,15 +96,15 @@ impl Node {
         let state = self.cluster.state();
         state
             .map(|state| state.settings.slots)
-            .ok_or(Failed::Other("there is no cluster"))
+            .ok_or(Failed::Other("this node has not joined a cluster"))
     }
 
     async fn fetch(&self, transfer: &Transfer, attempt: u64, pull: Pull) -> Result<Fetched, Failed> {
-        let source = (self.route)(transfer.of.from).ok_or(Failed::Other("its source is not known"))?;
+        let source = (self.route)(transfer.of.from).ok_or(Failed::Other("the source node is unknown"))?;
         let (extent, slots) = (pull.extent.clone(), pull.extent.slots);
         let mut pulls = source.pull(pull).await.map_err(Failed::Source)?;
         let mut number = 0;
-        let silent = |_| Failed::Other("its source is silent");
+        let silent = |_| Failed::Other("the source node is not responding");
         while let Some(pulled) = timeout(SILENCE, pulls.next()).await.map_err(silent)? {
             self.wait_while_paused().await;
             // After the pause, during which it may have been given up.
@@ -124,7 +129,7 @@ impl Node {
                 }
             }
         }
-        Err(Failed::Other("its source broke off"))
+        Err(Failed::Other("the source node ended the stream early"))
     }
 
     /// Holds a move back, so that it takes little of what clients need.
@@ -175,7 +180,7 @@ impl Node {
         let given: BTreeMap<Slot, SlotDigest> = given.map(|(slot, digest)| (*slot, *digest)).collect();
         match held == given {
             true => Ok(()),
-            false => Err(Failed::Other("what was stored is not what its source has")),
+            false => Err(Failed::Other("the stored spans differ from those on the source node")),
         }
     }
 }
@@ -200,7 +205,7 @@ pub(super) fn check(write: &ReplicaWrite, extent: &Extent) -> Result<(), Failed>
     });
     match given.without(&asked).is_empty() {
         true => Ok(()),
-        false => Err(Failed::Other("its source gives what was not asked for")),
+        false => Err(Failed::Other("the source node sent data that was not requested")),
     }
 }
 

@@ -11,18 +11,19 @@ pub struct TransferConfig {
     #[arg(long = "cluster.transferBytesPerSecond", default_value = "16MiB")]
     pub cluster_transfer_bytes_per_second: ByteSize,
 
-    /// Speed limit for moving spans when a node joins or is drained, as a share of the bytes that clients write: 0.1 is
-    /// 10 %. The limit doubles every ten minutes. With 0, or while no client writes, only
-    /// --cluster.transferBytesPerSecond limits it
+    /// Rate limit for rebalancing when a node joins or is drained, as a fraction of the bytes that clients write: 0.1
+    /// is 10 %. The limit doubles every ten minutes. With 0, or while no client writes, only
+    /// --cluster.transferBytesPerSecond applies
     #[arg(long = "cluster.balanceShare", default_value_t = 0.1, value_name = "SHARE")]
     pub cluster_balance_share: f64,
 
-    /// Speed limit for restoring lost copies, as a share of the bytes that clients write: 0.1 is 10 %. The limit
-    /// doubles every ten minutes. With 0, or while no client writes, only --cluster.transferBytesPerSecond limits it
+    /// Rate limit for recreating lost replicas, as a fraction of the bytes that clients write: 0.1 is 10 %. The limit
+    /// doubles every ten minutes. With 0, or while no client writes, only --cluster.transferBytesPerSecond applies
     #[arg(long = "cluster.restoreShare", default_value_t = 0.1, value_name = "SHARE")]
     pub cluster_restore_share: f64,
 
-    /// Number of transfers that a node sends at the same time, and also the number that it receives at the same time
+    /// Maximum number of concurrent transfers (rebalancing steps) per node, counted separately for sending and
+    /// receiving
     #[arg(long = "cluster.transfersPerNode", default_value_t = 1, value_name = "TRANSFERS")]
     pub cluster_transfers_per_node: usize,
 
@@ -30,18 +31,19 @@ pub struct TransferConfig {
     #[arg(long = "cluster.transferSlots", default_value_t = 64, value_name = "SLOTS")]
     pub cluster_transfer_slots: usize,
 
-    /// When a node has been away for this long, other nodes replace it: they copy its spans from the remaining copies.
-    /// 0: never
+    /// When a node has been down for this long, other nodes replace it: they copy its spans from the remaining
+    /// replicas. 0: never
     #[arg(long = "cluster.repairAfter", default_value = "15m")]
     pub cluster_repair_after: Period,
 
-    /// When the disk of a node is fuller than this, in percent, the other nodes take over its share of the spans, if they have
-    /// room for it. On a large disk, 200 GiB of free space are always enough. 0: only when the node can store nothing more
+    /// When a node's disk usage exceeds this percentage, the other nodes take over its share of the spans, if they have
+    /// enough free disk space. On a large disk, 200 GiB of free space is always enough. 0: only when the node cannot
+    /// store any more
     #[arg(long = "cluster.maxDiskUsagePercent", default_value_t = 85, value_parser = clap::value_parser!(u8).range(0..=99), value_name = "PERCENT")]
     pub cluster_max_disk_usage_percent: u8,
 
-    /// How long writes are still accepted under the old placement after the placement of spans has changed. Set it to
-    /// twice the --write.timeout of the insert nodes, so that requests can finish that began before the change
+    /// How long writes for the old placement are still accepted after slots are reassigned. Set it to twice the
+    /// --write.timeout of the insert nodes, so that requests that started before the change can finish
     #[arg(long = "cluster.epochGrace", default_value = "20s")]
     pub cluster_epoch_grace: Period,
 }

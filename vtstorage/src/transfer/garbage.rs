@@ -91,7 +91,7 @@ impl Node {
         let dropped = self.replicas.discard(extent).await.map_err(|error| error.to_string())?;
         self.metrics.dropped.increment(dropped);
         if dropped > 0 {
-            tracing::info!(spans = dropped, "dropped what other nodes are replicas of now");
+            tracing::info!(spans = dropped, "dropped spans that have moved to other nodes");
         }
         Ok(())
     }

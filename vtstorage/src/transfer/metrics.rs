@@ -16,14 +16,14 @@ pub(super) struct TransferMetrics {
 
 impl TransferMetrics {
     pub(super) fn new() -> Self {
-        describe_gauge!("vt_transfers", "Transfers to this node that are under way");
+        describe_gauge!("vt_transfers", "Transfers to this node that are in progress");
         describe_counter!("vt_transfer_bytes_total", "Bytes fetched by transfers, compressed");
         describe_counter!("vt_transfer_spans_total", "Spans that this node became a replica of");
         describe_counter!(
             "vt_transfers_completed_total",
             "Transfers to this node that were completed"
         );
-        describe_counter!("vt_transfer_failures_total", "Attempts of transfers that failed");
+        describe_counter!("vt_transfer_failures_total", "Failed transfer attempts");
         describe_counter!(
             "vt_transfer_dropped_spans_total",
             "Spans dropped because other nodes are their replicas now"
@@ -32,7 +32,7 @@ impl TransferMetrics {
             "vt_refilled_spans_total",
             "Spans fetched from replicas because they were damaged here"
         );
-        describe_counter!("vt_repair_failures_total", "Attempts to repair damage that failed");
+        describe_counter!("vt_repair_failures_total", "Failed attempts to repair damaged data");
         Self {
             refilled: counter!("vt_refilled_spans_total"),
             repair_failures: counter!("vt_repair_failures_total"),

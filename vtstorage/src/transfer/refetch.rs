@@ -54,7 +54,7 @@ impl Refetch {
                 Ok(()) => pause = PAUSES.0,
                 Err(why) => {
                     self.node.metrics.repair_failures.increment(1);
-                    tracing::warn!(%why, "what the log has lost could not be fetched yet");
+                    tracing::warn!(%why, "cannot fetch the spans lost from the WAL yet");
                     sleep(pause).await;
                     pause = (pause * 2).min(PAUSES.1);
                 }
@@ -126,7 +126,7 @@ impl Refetch {
         self.engine.repaired(vec![part]).await?;
         self.node.metrics.refilled.increment(spans);
         self.last = None;
-        tracing::info!(spans, "fetched what the log had lost");
+        tracing::info!(spans, "fetched the spans lost from the WAL");
         Ok(())
     }
 
@@ -142,13 +142,13 @@ impl Refetch {
         if extent.is_empty() {
             return Ok((stored, 0));
         }
-        let source = (self.node.route)(from).ok_or(Failed::Other("its source is not known"))?;
+        let source = (self.node.route)(from).ok_or(Failed::Other("the source node is unknown"))?;
         let (mut pulls, mut spans) = (source.pull(pull).await.map_err(Failed::Source)?, 0);
         loop {
-            let silent = |_| Failed::Other("its source is silent");
+            let silent = |_| Failed::Other("the source node is not responding");
             let pulled = timeout(SILENCE, pulls.next()).await.map_err(silent)?;
             self.node.wait_while_paused().await;
-            let pulled = pulled.ok_or(Failed::Other("its source broke off"))?;
+            let pulled = pulled.ok_or(Failed::Other("the source node ended the stream early"))?;
             let Pulled::Write(write) = pulled.map_err(Failed::Source)? else {
                 return Ok((stored, spans));
             };

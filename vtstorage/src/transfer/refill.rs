@@ -32,13 +32,13 @@ impl Refill {
     /// When a replica cannot give all that it has, or it cannot be stored.
     pub async fn even_out(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<u64, WriteError> {
         let fetched = self.fetch_from_all(days, slots).await;
-        fetched.map_err(|why| WriteError::Unavailable(format!("what other replicas have cannot be fetched: {why}")))
+        fetched.map_err(|why| WriteError::Unavailable(format!("cannot fetch spans from other replicas: {why}")))
     }
 
     async fn fetch_from_all(&self, days: RangeInclusive<u32>, slots: &SlotSet) -> Result<u64, Failed> {
         let (state, mut spans) = (self.node.cluster.newest_state().await?, 0);
         if state.transfers.paused {
-            return Err(Failed::Other("moves are paused"));
+            return Err(Failed::Other("transfers are paused"));
         }
         for (other, mut shared) in plan_refetch(&state, self.node.cluster.id(), state.sealed) {
             for range in &mut shared.ranges {
@@ -67,7 +67,7 @@ impl Refill {
 
     async fn fetch(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<u64, Failed> {
         let _extents = self.node.extents.read().await;
-        let source = (self.node.route)(from).ok_or(Failed::Other("its source is not known"))?;
+        let source = (self.node.route)(from).ok_or(Failed::Other("the source node is unknown"))?;
         let mut known = Leaf(&self.engine).known(day, extent.clone()).await?;
         let pull = Pull {
             extent: extent.clone(),
@@ -77,11 +77,11 @@ impl Refill {
         let (repair, mut spans) = (UnixNanos::now().0, 0);
         let mut pulls = source.pull(pull).await.map_err(Failed::Source)?;
         loop {
-            let silent = |_| Failed::Other("its source is silent");
+            let silent = |_| Failed::Other("the source node is not responding");
             let pulled = timeout(SILENCE, pulls.next()).await.map_err(silent)?;
             self.node.wait_while_paused().await;
             match pulled
-                .ok_or(Failed::Other("its source broke off"))?
+                .ok_or(Failed::Other("the source node ended the stream early"))?
                 .map_err(Failed::Source)?
             {
                 Pulled::End(_) => break,
@@ -97,7 +97,7 @@ impl Refill {
             true => Ok(spans),
             false => Err(Failed::Storage(StorageError::corrupt(
                 "repair",
-                "some of what was stored is not here",
+                "some of the stored spans are missing",
             ))),
         }
     }

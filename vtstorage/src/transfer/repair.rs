@@ -101,13 +101,13 @@ impl Repair {
                 match outcome {
                     Ok(Outcome::Waits) => {}
                     Ok(Outcome::Repaired { spans }) => {
-                        tracing::info!(day = %Date(day), spans, "repaired what was damaged of a day");
+                        tracing::info!(day = %Date(day), spans, "repaired the damaged data of a partition");
                     }
                     Ok(Outcome::NoReplica) => self.remind(day),
                     Err(why) => {
                         failed = true;
                         self.node.metrics.repair_failures.increment(1);
-                        tracing::warn!(day = %Date(day), %why, "what is damaged of a day could not be fetched yet");
+                        tracing::warn!(day = %Date(day), %why, "cannot repair the damaged data of a partition yet");
                     }
                 }
             }
@@ -123,7 +123,7 @@ impl Repair {
         self.unable.clear();
         if self.reminded.is_none_or(|at| at.elapsed() >= REMINDER) {
             self.reminded = Some(Instant::now());
-            tracing::warn!(day = %Date(day), "damage stays: no other node has a copy that it can read");
+            tracing::warn!(day = %Date(day), "cannot repair damaged data: no other node has a readable replica");
         }
     }
 
@@ -189,7 +189,7 @@ impl Repair {
 
     /// Gives up a day whose index is damaged, with all that can still be read of it. `unknown` does not say of which epoch it is.
     async fn empty(&mut self, day: u32, unknown: BTreeSet<Damaged>) -> Result<(), Failed> {
-        tracing::warn!(day = %Date(day), "the index of a day is damaged: all of the day is fetched anew");
+        tracing::warn!(day = %Date(day), "the index of a partition is damaged: fetching the whole partition again");
         self.emptied.insert(day);
         self.engine.empty_day(day).await?;
         // Also what came under the present epoch is gone.
@@ -218,14 +218,14 @@ impl Repair {
     }
 
     async fn gives(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<(), Failed> {
-        let source = (self.node.route)(from).ok_or(Failed::Other("its source is not known"))?;
+        let source = (self.node.route)(from).ok_or(Failed::Other("the source node is unknown"))?;
         let part = PullPart::Day(day);
         let pull = Pull { extent, part, version };
         let mut pulls = source.pull(pull).await.map_err(Failed::Source)?;
         // One that cannot read some of it says so first.
         let first = timeout(SILENCE, pulls.next()).await;
-        let first = first.map_err(|_| Failed::Other("its source is silent"))?;
-        let given = first.ok_or(Failed::Other("its source broke off"))?;
+        let first = first.map_err(|_| Failed::Other("the source node is not responding"))?;
+        let given = first.ok_or(Failed::Other("the source node ended the stream early"))?;
         given.map(drop).map_err(Failed::Source)
     }
 

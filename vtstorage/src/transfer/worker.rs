@@ -169,7 +169,7 @@ impl Node {
                     last = Instant::now();
                 }
                 Err(why) => {
-                    tracing::debug!(%why, "what others are replicas of is dropped later");
+                    tracing::debug!(%why, "postponed dropping the spans that have moved to other nodes");
                     sleep(LOOK).await;
                 }
             }

@@ -95,7 +95,7 @@ impl RocksDisk {
         let writes = writes.and_then(|writes| Some(u64::from_be_bytes(writes.try_into().ok()?)));
         let (writes, witnessed) = (writes.unwrap_or_default(), said.map_or(0, |said| said.mark));
         if writes < witnessed && mode != DBRecoveryMode::PointInTime {
-            let lacking = format!("the log ends {} writes too early", witnessed - writes);
+            let lacking = format!("the last {} writes are missing from the WAL", witnessed - writes);
             return Err(io::Error::new(io::ErrorKind::InvalidData, lacking));
         }
         let (db, ending) = (Arc::new(db), Arc::new(AtomicBool::default()));
@@ -151,7 +151,7 @@ impl Drop for RocksDisk {
         if let Some(writer) = self.writer.take()
             && writer.join().is_err()
         {
-            tracing::error!("the writer of the cluster's metadata has panicked");
+            tracing::error!("the cluster metadata writer panicked");
         }
     }
 }
@@ -176,7 +176,7 @@ impl MetaDisk for RocksDisk {
 }
 
 fn gone() -> io::Error {
-    io::Error::other("the writer of the cluster's metadata has ended")
+    io::Error::other("the cluster metadata writer has stopped")
 }
 
 fn load(db: &Db, family: Family) -> io::Result<Vec<Record>> {
@@ -269,7 +269,7 @@ impl Writer {
             if is_due && self.reserve.as_ref().is_some_and(|reserve| reserve.give_back()) {
                 given = Some(Instant::now());
             } else {
-                tracing::debug!(%error, "the cluster's metadata waits for room on the disk");
+                tracing::debug!(%error, "cluster metadata writes are waiting for free disk space");
             }
             std::thread::sleep(PAUSE);
         }
@@ -281,7 +281,10 @@ impl Writer {
             ended: false,
         };
         if let Err(error) = self.witness.say(&testimony) {
-            tracing::warn!(%error, "a loss of the cluster's metadata might not be noticed: its witness cannot be written");
+            tracing::warn!(
+                %error,
+                "cannot write the sync marker of the cluster metadata; a loss of metadata might go undetected"
+            );
         }
         Ok(())
     }

@@ -99,7 +99,7 @@ impl From<BadMessage> for PeerError {
 }
 
 fn bad_json(error: serde_json::Error) -> PeerError {
-    PeerError::Refused(format!("bad message: {error}"))
+    PeerError::Refused(format!("invalid message: {error}"))
 }
 
 #[async_trait]

@@ -16,7 +16,7 @@ const _: () = assert!(
 
 /// A message that breaks the rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("bad message: {0}")]
+#[error("invalid message: {0}")]
 pub(super) struct BadMessage(pub(super) &'static str);
 
 fn bytes_of(id: u128) -> Vec<u8> {
@@ -24,7 +24,7 @@ fn bytes_of(id: u128) -> Vec<u8> {
 }
 
 pub(super) fn id_of(bytes: &[u8]) -> Result<u128, BadMessage> {
-    let bytes = bytes.try_into().map_err(|_| BadMessage("an id has 16 bytes"))?;
+    let bytes = bytes.try_into().map_err(|_| BadMessage("an id must have 16 bytes"))?;
     Ok(u128::from_be_bytes(bytes))
 }
 
@@ -110,7 +110,7 @@ fn cluster_of(bytes: &[u8]) -> Result<Option<ClusterId>, BadMessage> {
 }
 
 pub(super) fn introduction_of(message: proto::Introduction) -> Result<Introduction, BadMessage> {
-    let record = message.node.ok_or(BadMessage("an introduction names the node"))?;
+    let record = message.node.ok_or(BadMessage("the introduction has no node id"))?;
     Ok(Introduction {
         member: member_of(record)?,
         cluster: cluster_of(&message.cluster)?,

@@ -37,7 +37,7 @@ fn bad(error: BadMessage) -> Status {
 }
 
 fn bad_json(error: serde_json::Error) -> Status {
-    Status::invalid_argument(format!("bad message: {error}"))
+    Status::invalid_argument(format!("invalid message: {error}"))
 }
 
 impl Service {

@@ -30,7 +30,7 @@ impl Answers {
     pub(super) fn who_is_silent(&self) -> String {
         match self.silent.as_slice() {
             [] => String::new(),
-            silent => format!("; no answer from {}", silent.join(", ")),
+            silent => format!("; no response from {}", silent.join(", ")),
         }
     }
 }
@@ -40,7 +40,7 @@ pub(super) async fn ask_around(core: &Core, search: &Search) -> Answers {
     let resolved = join_all(search.peers.iter().map(|peer| search.names.resolve(peer))).await;
     let unknown = search.peers.iter().zip(&resolved).filter(|(_, addrs)| addrs.is_empty());
     let unknown: Vec<String> = unknown
-        .map(|(peer, _)| format!("{peer} (the name is not known)"))
+        .map(|(peer, _)| format!("{peer} (cannot resolve the name)"))
         .collect();
     let by_addr = search.peers.iter().zip(resolved);
     let by_addr = by_addr.flat_map(|(peer, addrs)| addrs.into_iter().map(|addr| (addr, peer.clone())));
@@ -66,7 +66,7 @@ pub(super) async fn ask_at(core: &Core, addrs: BTreeMap<String, String>) -> Answ
             Ok(Ok(introduction)) => drop(asked.answers.insert(addr, introduction)),
             // Its own listener may begin a moment later.
             _ if is_own => {}
-            Ok(Err(PeerError::Refused(why))) => asked.silent.push(format!("{shown} (it refused: {why})")),
+            Ok(Err(PeerError::Refused(why))) => asked.silent.push(format!("{shown} (request rejected: {why})")),
             Ok(Err(PeerError::Unreachable(_))) | Err(_) => asked.silent.push(shown),
         }
     }

@@ -71,7 +71,10 @@ async fn come_back(core: &Core, search: &Search) {
         let is_restored = members().any(|member| member.id == core.id() && former(&member.addr).is_some());
         if !is_restored && members().any(|member| core.store.hints_for(member.id) > 0) {
             if *is_member.borrow() == Some(false) {
-                waiting.say("this node was removed while it kept hints for others; start it with an empty directory");
+                waiting.say(
+                    "this node was removed from the cluster while it held hints for other nodes; start it with an \
+                     empty data directory",
+                );
             }
             sleep(ROUND).await;
             continue;
@@ -81,7 +84,7 @@ async fn come_back(core: &Core, search: &Search) {
             if own.shares_cluster_with(&answer) && answer.member.id != core.id() {
                 let joining = timeout(JOINING, core.whereabouts.directly(&addr).join(core.as_member())).await;
                 if let Ok(Ok(_)) = joining {
-                    tracing::info!(%cluster, by = addr, "this node is a member of its cluster again");
+                    tracing::info!(%cluster, by = addr, "this node has rejoined its cluster");
                     return;
                 }
             }

@@ -28,7 +28,8 @@ pub(crate) fn next_step(own: &Introduction, answers: &[Introduction], expect: us
     let is_copy = |other: &&Introduction| other.member.id == own.member.id && other.member.addr != own.member.addr;
     if let Some(copy) = answers.iter().find(is_copy) {
         return Step::Wait(format!(
-            "{} has the same id as this node, as one of both runs on a copy of the other's data: empty the --storageDataPath of one",
+            "{} has the same id as this node, because one of them runs on a copy of the other's data: empty the \
+             --storageDataPath of one of them",
             copy.member.addr
         ));
     }
@@ -40,7 +41,7 @@ pub(crate) fn next_step(own: &Introduction, answers: &[Introduction], expect: us
     }
     let seen: BTreeSet<NodeId> = own.seen.iter().copied().collect();
     if seen.len() < expect {
-        return Step::Wait(format!("sees {} of {expect} nodes", seen.len()));
+        return Step::Wait(format!("found {} of {expect} nodes", seen.len()));
     }
     let present: BTreeMap<NodeId, &Introduction> =
         answers.iter().chain([own]).map(|node| (node.member.id, node)).collect();
@@ -50,8 +51,8 @@ pub(crate) fn next_step(own: &Introduction, answers: &[Introduction], expect: us
             .map(|node| node.seen.iter().copied().collect::<BTreeSet<_>>() == seen);
         match agrees {
             Some(true) => {}
-            Some(false) => return Step::Wait(format!("node {id} does not see the same nodes yet")),
-            None => return Step::Wait(format!("node {id} does not answer")),
+            Some(false) => return Step::Wait(format!("node {id} has not discovered the same nodes yet")),
+            None => return Step::Wait(format!("node {id} is unreachable")),
         }
     }
     found(own, &seen, &present)
@@ -62,13 +63,16 @@ fn found(own: &Introduction, seen: &BTreeSet<NodeId>, present: &BTreeMap<NodeId,
     let standalone: Vec<NodeId> = nodes().filter(|n| n.standalone).map(|n| n.member.id).collect();
     if standalone.len() > 1 {
         return Step::Wait(format!(
-            "the nodes {standalone:?} hold spans from before: only one such node can come into a cluster"
+            "the nodes {standalone:?} contain spans from standalone use: a new cluster can include only one such node"
         ));
     }
     let standalone = standalone.first().copied();
     let founder = standalone.or(seen.first().copied());
     if founder != Some(own.member.id) {
-        return Step::Wait(format!("node {} makes the cluster", founder.unwrap_or_default()));
+        return Step::Wait(format!(
+            "node {} is bootstrapping the cluster",
+            founder.unwrap_or_default()
+        ));
     }
     Step::Found {
         members: nodes().map(|node| node.member.clone()).collect(),

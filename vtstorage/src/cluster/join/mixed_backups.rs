@@ -79,15 +79,16 @@ fn largest_mixture(own: &Introduction, asked: &Answers, members: usize) -> Optio
 
 fn describe(own: &Backup, mixture: &Mixture) -> String {
     let cause = if own.matches(&mixture.backup) {
-        " The cluster changed between the two snapshots, or they are of different clusters."
+        " The cluster changed between the two snapshots, or they come from different clusters."
     } else {
         ""
     };
     format!(
-        "the snapshots belong to different backups: this node was restored from {own}, but {} from {}.{cause} Empty the \
-         --storageDataPath of each node with the wrong snapshot, and restore it from the same backup as the others. If that \
-         snapshot is lost, start the node empty and without --storage.restoreFrom: it is filled from the other replicas. If the \
-         nodes are meant to be separate clusters, correct --cluster.peers. See docs/operate/backup.md",
+        "the snapshots belong to different backups: this node was restored from {own}, but {} from {}.{cause} Empty \
+         the --storageDataPath of each node with the wrong snapshot, and restore it from the same backup as the \
+         others. If that snapshot is lost, start the node empty and without --storage.restoreFrom: it copies its data \
+         from the other replicas. If the nodes are meant to be separate clusters, correct --cluster.peers. See \
+         docs/operate/backup.md",
         mixture.addrs.join(", "),
         mixture.backup
     )

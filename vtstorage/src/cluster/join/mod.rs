@@ -103,8 +103,8 @@ async fn join(
 ) -> io::Result<()> {
     if core.about.standalone {
         waiting.say(
-            "this node holds spans and was in no cluster: it can only make a new one with them. To have it join, empty its \
-             --storageDataPath",
+            "this node contains spans from standalone use, so it can only bootstrap a new cluster. To join an \
+             existing cluster, empty its --storageDataPath",
         );
         return Ok(());
     }
@@ -123,7 +123,7 @@ async fn join(
                     refusals.push(format!("{addr}: {why}"));
                 }
             }
-            Err(_) => refusals.push(format!("{addr} does not answer")),
+            Err(_) => refusals.push(format!("{addr} is unreachable")),
         }
     }
     waiting.say(&refusals.join("; "));
@@ -138,7 +138,7 @@ async fn found(core: &Core, members: Vec<NewMember>, standalone: Option<NodeId>)
     );
     let cluster = ClusterId(super::identity::random()?);
     core.identity.enter(cluster, Some(members)).await?;
-    tracing::info!(%cluster, "this node makes a new cluster with its peers");
+    tracing::info!(%cluster, "this node is bootstrapping a new cluster with its peers");
     Ok(())
 }
 
@@ -161,7 +161,7 @@ pub(super) async fn finish_founding(core: &Core) -> Result<(), PeerError> {
         if let Err(error) = core.proposer.propose(command).await
             && core.state().is_none()
         {
-            tracing::info!(%error, "the cluster is not made yet");
+            tracing::info!(%error, "the cluster is not bootstrapped yet");
             let view = core.consensus.view();
             view.ended.map_or(Ok(()), |ended| Err(refused(&ended)))?;
         }
@@ -241,8 +241,8 @@ pub(super) async fn find_restored(core: &Core, search: &Search) {
         let lost: Vec<String> = lost.map(|(m, addr)| format!("{} (was {addr})", m.id)).collect();
         if !lost.is_empty() {
             waiting.say(&format!(
-                "the backup's other nodes are not found yet: {}{}. Each starts from its own snapshot, with the present \
-                 addresses of all in --cluster.peers",
+                "the other nodes of the backup have not been found yet: {}{}. Start each node from its own snapshot, \
+                 with the current addresses of all nodes in --cluster.peers",
                 lost.join(", "),
                 asked.who_is_silent()
             ));

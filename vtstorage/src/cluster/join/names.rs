@@ -18,7 +18,7 @@ pub struct SystemNames(pub Credentials);
 impl Names for SystemNames {
     async fn resolve(&self, peer: &str) -> Vec<String> {
         self.0.resolve(peer).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, peer, "the name of a peer is not known");
+            tracing::debug!(%error, peer, "cannot resolve the name of a peer");
             Vec::new()
         })
     }

@@ -27,7 +27,7 @@ impl ClusterNode {
         match self.core.proposer.propose_within(Command::Mark { node }, MARKING).await {
             Ok(done) => done
                 .generation
-                .ok_or_else(|| WriteError::Unavailable(format!("the mark of node {node} is gone again"))),
+                .ok_or_else(|| WriteError::Unavailable(format!("node {node} is no longer marked as stale"))),
             Err(ProposeError::Unavailable(why)) => Err(WriteError::Unavailable(why)),
             Err(error) => Err(WriteError::Unavailable(error.to_string())),
         }
@@ -45,7 +45,9 @@ impl ClusterNode {
         }
         self.become_holder(target, generation).await;
         admit().ok_or_else(|| {
-            WriteError::Unavailable(format!("node {target} has no open mark of generation {generation}"))
+            WriteError::Unavailable(format!(
+                "node {target} has no open stale mark of generation {generation}"
+            ))
         })
     }
 
@@ -72,7 +74,7 @@ impl ClusterNode {
             };
             match self.core.proposer.propose_within(command, MARKING).await {
                 Ok(done) => drop(self.wait_version(done.applied.version, MARKING).await),
-                Err(error) => tracing::info!(%error, %target, "this node keeps no hints for the other yet"),
+                Err(error) => tracing::info!(%error, %target, "this node cannot store hints for the target node yet"),
             }
         }
     }
@@ -112,7 +114,8 @@ impl ClusterNode {
         let live = self.wait_live().await?;
         if live.is_empty() {
             // A node that lives would be given up.
-            let why = "the asked node has not heard from the leader yet which nodes live. Ask again in some seconds, or another node";
+            let why = "this node has not received the list of live nodes from the leader yet. Retry in a few seconds, or \
+                 use another node";
             return Err(ProposeError::Unavailable(why.to_owned()));
         }
         let is_needed = |state: Arc<ClusterState>| {

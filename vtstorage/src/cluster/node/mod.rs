@@ -210,7 +210,7 @@ impl ClusterNode {
             true => self.state(),
             false => None,
         };
-        let behind = || WriteError::Unavailable("this node is behind".to_owned());
+        let behind = || WriteError::Unavailable("this node has not caught up with the cluster state".to_owned());
         state.map(|state| state.duty).ok_or_else(behind)
     }
 
@@ -378,18 +378,18 @@ async fn compare_with_peers(core: &Core, search: &Search) {
         && let Some((addr, other)) = join::foreign_peer(core, search).await
     {
         core.fail(format!(
-            "the data belongs to cluster {own}, but {addr} to {other}: correct --cluster.peers, or, if nothing in \
-             --storageDataPath is needed any more, start with an empty directory to join cluster {other}"
+            "the data belongs to cluster {own}, but {addr} belongs to cluster {other}: correct --cluster.peers, or, \
+             if nothing in --storageDataPath is still needed, start with an empty directory to join cluster {other}"
         ));
     }
 }
 
 async fn find_cluster(core: &Core, search: &Search) {
     if let Err(error) = join::come_in(core, search).await {
-        return core.fail(format!("the node's record: {error}"));
+        return core.fail(format!("node record: {error}"));
     }
     if let Err(error) = join::finish_founding(core).await {
-        return core.fail(format!("making the cluster: {error}"));
+        return core.fail(format!("cannot bootstrap the cluster: {error}"));
     }
     tokio::join!(join::find_restored(core, search), join::stay_member(core, search));
 }
@@ -399,5 +399,5 @@ async fn watch_consensus(core: Arc<Core>) {
     let mut leaders = core.consensus.leaders();
     while leaders.changed().await.is_some() {}
     let why = core.consensus.view().ended.unwrap_or_default();
-    core.fail(format!("the consensus has ended: {why}"));
+    core.fail(format!("Raft has stopped: {why}"));
 }

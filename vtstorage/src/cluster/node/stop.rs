@@ -11,7 +11,7 @@ use tokio::time::timeout;
 /// How long the cluster may take to hear that this node stops.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-const UNTOLD: &str = "stopping without having told the cluster: writes may wait until its lease ends";
+const UNTOLD: &str = "shutting down without notifying the cluster: writes may wait until this node's lease expires";
 
 impl ClusterNode {
     /// Leaves the lead to another voter, if this node has it: to be called before it stops, while others reach it. Returns
@@ -38,9 +38,9 @@ impl ClusterNode {
             Ok::<_, ProposeError>(())
         };
         match timeout(FAREWELL, told).await {
-            Ok(Ok(())) => tracing::info!("the cluster knows that this node stops"),
+            Ok(Ok(())) => tracing::info!("notified the cluster that this node is shutting down"),
             Ok(Err(error)) => tracing::warn!(%error, "{UNTOLD}"),
-            Err(_) => tracing::warn!(error = "no answer in time", "{UNTOLD}"),
+            Err(_) => tracing::warn!(error = "timed out", "{UNTOLD}"),
         }
     }
 

@@ -138,7 +138,7 @@ pub enum PeerError {
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// It does not want to, or cannot now
-    #[error("refused: {0}")]
+    #[error("rejected: {0}")]
     Refused(String),
 }
 

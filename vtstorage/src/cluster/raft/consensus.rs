@@ -61,13 +61,13 @@ pub enum ConsensusError {
     #[error("not the leader")]
     NotLeader(Option<NodeId>),
     /// This node leads, and most of the voters do not answer it
-    #[error("most of the storage nodes that vote do not answer")]
+    #[error("a quorum of voting storage nodes is unreachable")]
     NoMajority,
     /// Another change of the membership is under way, or it asks for something impossible
     #[error("{0}")]
     Membership(String),
     /// It has ended, by an error of the disk or because the node stops
-    #[error("the consensus has ended: {0}")]
+    #[error("Raft has stopped: {0}")]
     Ended(String),
 }
 
@@ -358,7 +358,7 @@ impl Consensus {
                 return Err(ConsensusError::Ended(ended));
             }
             if metrics.changed().await.is_err() {
-                return Err(ConsensusError::Ended("it was stopped".into()));
+                return Err(ConsensusError::Ended("shutdown was requested".into()));
             }
         }
     }
@@ -372,7 +372,7 @@ impl Consensus {
     /// Ends it. Nothing is written when it returns; its last tasks may hold the disk a moment longer.
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(%error, "the agreement on the cluster's metadata could not be ended in order");
+            tracing::error!(%error, "Raft did not shut down cleanly");
         }
     }
 }

@@ -78,7 +78,7 @@ impl Attempt<'_> {
     pub(super) fn answered(mut self) {
         self.is_over = true;
         if self.contacts.answered(self.node) {
-            tracing::info!(node = %self.node, addr = self.addr, "the storage node answers again");
+            tracing::info!(node = %self.node, addr = self.addr, "the storage node is reachable again");
         }
     }
 
@@ -90,7 +90,7 @@ impl Attempt<'_> {
     fn say(&self, why: &str) {
         if let Some(silent) = self.contacts.failed(self.node, Instant::now()) {
             let (node, seconds) = (self.node, silent.as_secs());
-            tracing::warn!(%node, addr = self.addr, why, "the storage node has not answered for {seconds} s");
+            tracing::warn!(%node, addr = self.addr, why, "the storage node has been unreachable for {seconds} s");
         }
     }
 }
@@ -98,7 +98,7 @@ impl Attempt<'_> {
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if !self.is_over {
-            self.say("no answer in time");
+            self.say("timed out");
         }
     }
 }

@@ -44,12 +44,12 @@ pub(crate) fn put_sole_voter(
     let applied = records.iter().find(|(key, _)| key == APPLIED);
     let applied: Option<Applied> = applied.map(|(_, value)| decode(value)).transpose()?;
     let (Some(applied), state @ Some(_)) = (applied, state_of(records)?) else {
-        return Err(io::Error::other("this node has no state of the cluster to go on from"));
+        return Err(io::Error::other("this node has no cluster state to recover from"));
     };
     let member = state.as_ref().and_then(|state| state.member(own));
     let (Some(last), Some(addr)) = (applied.last, member.map(|member| member.addr.clone())) else {
         return Err(io::Error::other(
-            "this node is no member of the cluster whose state it has",
+            "this node is not a member in its own copy of the cluster state",
         ));
     };
     let mut state = state.map(|state| ClusterState {

@@ -98,7 +98,9 @@ impl Connection {
         E: Error + DeserializeOwned,
     {
         let Some(consensus) = self.identity.consensus() else {
-            return Err(unreachable(&PeerError::Refused("this node has no cluster yet".into())));
+            return Err(unreachable(&PeerError::Refused(
+                "this node has not joined a cluster yet".into(),
+            )));
         };
         let message = ConsensusMessage {
             consensus,
@@ -139,7 +141,7 @@ impl RaftNetwork<TypeConfig> for Connection {
         match self.confirmed.fits(self.target, asked, had, &answer) {
             true => Ok(answer),
             false => Err(unreachable(&PeerError::Refused(
-                "the node has forgotten what it had".into(),
+                "the node has lost Raft log entries that it had acknowledged".into(),
             ))),
         }
     }
@@ -178,7 +180,7 @@ pub(super) async fn answer(raft: &Raft, call: ConsensusCall, body: &[u8]) -> io:
             let triggered = raft.trigger().elect().await;
             triggered.map(|()| Vec::new()).map_err(io::Error::other)
         }
-        ConsensusCall::Recall => Err(io::Error::other("this is no message of the consensus")),
+        ConsensusCall::Recall => Err(io::Error::other("not a Raft message")),
     }
 }
 

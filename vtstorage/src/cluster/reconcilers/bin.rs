@@ -28,7 +28,7 @@ impl BinReconciler {
         if let Some(time) = due
             && let Err(error) = core.proposer.propose(Command::AgeBin(time)).await
         {
-            tracing::info!(%error, "the time of days in the bin is not counted yet; it is tried again");
+            tracing::info!(%error, "cannot update the time that partitions have spent in the trash; retrying");
         }
     }
 

@@ -29,11 +29,11 @@ pub(crate) async fn watch_own_departure(core: Arc<Core>) {
     {
         match core.was_to_stay() {
             false => tracing::info!(
-                "this node has left the cluster, and nobody needs what it holds: its service can be stopped and disabled. Started \
-                 again, it joins as a new node"
+                "this node has left the cluster, and its data is no longer needed: you can stop and disable its \
+                 service. If restarted, it joins as a new node"
             ),
             true => tracing::warn!(
-                "this node was removed from the cluster while it was cut off: it joins again, as a new node"
+                "this node was removed from the cluster while it was unreachable: it is rejoining as a new node"
             ),
         }
     }

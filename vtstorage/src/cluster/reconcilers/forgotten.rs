@@ -37,12 +37,12 @@ impl ForgottenReconciler {
         tracing::error!(
             known = state.version,
             named,
-            "insert or select nodes know a later state of the cluster than all storage nodes, whose disks were put back to earlier \
-             states: spans are missing. Answers count as partial until `vtctl discard-lost-spans`"
+            "spans are missing: the disks of all storage nodes were rolled back, and insert or select nodes have seen \
+             a newer cluster state. Query results are marked as partial until you run `vtctl discard-lost-spans`"
         );
         let (version, last_day) = (named, core.last_day());
         if let Err(error) = core.proposer.propose(Command::AdmitLoss { version, last_day }).await {
-            tracing::info!(%error, "the cluster does not know yet that spans are missing; it is tried again");
+            tracing::info!(%error, "cannot record in the cluster state that spans are missing; retrying");
         }
     }
 }

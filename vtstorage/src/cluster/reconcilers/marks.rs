@@ -81,7 +81,7 @@ async fn advance(core: &Core, node: NodeId, mark: Mark) {
     match core.proposer.propose(command).await {
         Ok(_) if mark.closing => tracing::info!(%node, generation, "the node is in sync again"),
         Ok(_) => {}
-        Err(error) => tracing::info!(%error, %node, "the node still counts as out of sync; ending that is tried again"),
+        Err(error) => tracing::info!(%error, %node, "cannot clear the node's stale mark; retrying"),
     }
 }
 

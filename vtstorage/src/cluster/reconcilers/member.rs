@@ -153,7 +153,7 @@ pub(crate) async fn report(core: Arc<Core>) {
         let own = state.as_ref().and_then(|state| state.member(core.id()));
         if own.is_some_and(|own| own.life > core.identity.life()) {
             // It has noticed it once before, and has forgotten that, too.
-            core.fail("its disk was put back to an earlier state; started again, it gets what it lacks".to_owned());
+            core.fail("disk rollback detected; restart this node to fetch the missing data".to_owned());
             return;
         }
         if !core.unmarked() {
@@ -164,11 +164,11 @@ pub(crate) async fn report(core: Arc<Core>) {
         }
         if let Some(command) = state.and_then(|state| news(&core, &state)) {
             match core.proposer.propose(command.clone()).await {
-                Ok(_) => tracing::info!(?command, "the cluster knows what has changed about this node"),
+                Ok(_) => tracing::info!(?command, "updated this node's details in the cluster state"),
                 Err(ProposeError::Refused(why)) => {
-                    tracing::warn!(%why, ?command, "the cluster refused what this node says of itself")
+                    tracing::warn!(%why, ?command, "the cluster rejected an update of this node's details")
                 }
-                Err(why) => tracing::debug!(%why, "the cluster cannot be told yet"),
+                Err(why) => tracing::debug!(%why, "cannot update this node's details in the cluster state yet"),
             }
         }
         tokio::select! {

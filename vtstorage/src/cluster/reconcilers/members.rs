@@ -53,7 +53,7 @@ impl MemberReconciler {
         });
         let changed = changed.await;
         if let Ok(Err(error)) = changed {
-            tracing::info!(%error, "which nodes follow and vote on the cluster's metadata could not be changed yet");
+            tracing::info!(%error, "cannot change the Raft voters and learners yet");
         }
         // First: what a node gives up must not be placed on another one that is about to give up its own.
         let command = self.rooms.step(core, state).or_else(|| self.placement(core, state));
@@ -62,7 +62,7 @@ impl MemberReconciler {
         if let Some(command) = command.or_else(|| self.days.step(core, state))
             && let Err(error) = core.proposer.propose(command).await
         {
-            tracing::info!(%error, "a change of the cluster's state is not made yet; it is tried again");
+            tracing::info!(%error, "cannot apply a change to the cluster state; retrying");
             // The state may have changed in between: what was found for the one before is to be found anew.
             self.placed = None;
         }
@@ -74,8 +74,9 @@ impl MemberReconciler {
         if !self.outdated.contains(&node) {
             tracing::error!(
                 %node,
-                "the disk of a storage node was put back to an earlier state, or it runs twice, on a copy: it gets what it lacks \
-                 from the others. If it runs twice, stop one of both and empty its --storageDataPath"
+                "the disk of a storage node was rolled back, or a second process runs on a copy of it. The node \
+                 fetches the missing data from other nodes. If two processes are running, stop one and empty its \
+                 --storageDataPath"
             );
             if !outdate(core, node).await {
                 return Ok(());
@@ -135,11 +136,11 @@ async fn outdate(core: &Core, node: NodeId) -> bool {
         Ok(_) => true,
         // It is no member any more, or another one runs an earlier release: it must not hold up the others.
         Err(ProposeError::Refused(why)) => {
-            tracing::warn!(%why, %node, "the cluster cannot note that this node lacks spans");
+            tracing::warn!(%why, %node, "the cluster refused to mark the node as stale");
             true
         }
         Err(error) => {
-            tracing::warn!(%error, %node, "the cluster does not know yet that this node lacks spans; it is tried again");
+            tracing::warn!(%error, %node, "cannot mark the node as stale; retrying");
             false
         }
     }
@@ -179,7 +180,7 @@ async fn change_membership(core: &Core, state: &ClusterState, view: &ConsensusVi
     }
     let ready = ready(core, state, view);
     if let Some(voters) = next_voters(state, &view.voters, &ready).filter(|voters| can_agree(voters, &ready)) {
-        tracing::info!(?voters, "changing which nodes vote on the cluster's metadata");
+        tracing::info!(?voters, "changing the Raft voters");
         return core.consensus.set_voters(&voters).await;
     }
     let gone = view.learners.iter().filter(|id| !state.members.contains_key(id));

@@ -38,7 +38,7 @@ impl MoveReconciler {
         commands.extend(begin(core, state));
         for command in commands {
             if let Err(error) = core.proposer.propose(command.clone()).await {
-                tracing::info!(%error, ?command, "a step of moving spans between nodes is not done yet; it is tried again");
+                tracing::info!(%error, ?command, "cannot complete a rebalancing step; retrying");
             }
         }
         remove_empty(core, state).await;
@@ -77,7 +77,7 @@ impl MoveReconciler {
         };
         let gone = state.members.values().filter(is_gone);
         gone.map(|member| {
-            tracing::warn!(node = %member.id, "the node is away for too long: others take its place");
+            tracing::warn!(node = %member.id, "the node has been down for too long: other nodes are replacing its replicas");
             Command::SetAway { node: member.id }
         })
     }
@@ -126,7 +126,8 @@ async fn remove_empty(core: &Core, state: &ClusterState) {
                 Ok(_) => tracing::info!(
                     %node,
                     addr = member.addr,
-                    "the drained node has left, and nobody needs what it holds: its service can be stopped and disabled"
+                    "the drained node has left the cluster, and its data is no longer needed: you can stop and \
+                     disable its service"
                 ),
                 Err(error) => {
                     tracing::info!(%error, %node, "the drained node could not be removed from the cluster yet")

@@ -29,9 +29,9 @@ impl RoomReconciler {
             true => tracing::warn!(
                 %node,
                 addr,
-                "the disk of a storage node has no room for its share of the spans: the other nodes take its slots"
+                "a storage node has too little free disk space for its share of the spans: moving its slots to other nodes"
             ),
-            false => tracing::info!(%node, addr, "a storage node gets its share of the slots again"),
+            false => tracing::info!(%node, addr, "a storage node is assigned its share of the slots again"),
         }
         Some(Command::SetCrowded { node, crowded })
     }

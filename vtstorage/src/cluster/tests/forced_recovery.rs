@@ -15,7 +15,7 @@ async fn until_ended(node: &ClusterNode) -> String {
 /// The node ends by itself, for this reason, and its supervisor starts it.
 async fn start_again(cluster: &mut Cluster, at: usize) {
     let why = until_ended(cluster.node(at)).await;
-    assert!(why.contains("anew"), "{why}");
+    assert!(why.contains("new Raft group"), "{why}");
     cluster.kill(at).await;
     cluster.start(at).await;
 }
@@ -51,7 +51,7 @@ async fn one_of_two_nodes_goes_on_without_the_one_that_voted() {
     let (voters, others) = voters(&cluster);
     let (lost, left) = (voters[0], others[0]);
     let refused = cluster.node(left).lost_voters().await.unwrap_err();
-    assert!(refused.contains("need no repair"), "{refused}");
+    assert!(refused.contains("no forced recovery is needed"), "{refused}");
     let (id, before) = (cluster.node(left).cluster(), cluster.node(left).state().unwrap());
     cluster.kill(lost).await;
 
@@ -279,7 +279,7 @@ async fn a_node_that_went_on_alone_comes_back_to_those_that_were_cut_off() {
 
     cluster.net.isolate(&cluster.seats[alone].addr, false);
     let why = until_ended(cluster.node(alone)).await;
-    assert!(why.contains("gone on without"), "{why}");
+    assert!(why.contains("continued without"), "{why}");
     cluster.kill(alone).await;
     cluster.start(alone).await;
     for node in cluster.running() {

@@ -79,11 +79,11 @@ async fn the_node_of_another_backup_stops_whichever_node_starts_first() {
     let with_order = async |order| rejection(restore(&old, [monday(), monday(), last_week.clone()]).await, order).await;
     for why in futures::future::join_all([[2, 0, 1], [0, 2, 1], [0, 1, 2]].map(with_order)).await {
         assert!(
-            why.contains("this node was restored from monday of 2023-11-07T22:13:20Z (backup id old)"),
+            why.contains("this node was restored from monday created at 2023-11-07T22:13:20Z (backup id old)"),
             "{why}"
         );
         assert!(
-            why.contains("from monday of 2023-11-14T22:13:20Z (backup id new)"),
+            why.contains("from monday created at 2023-11-14T22:13:20Z (backup id new)"),
             "{why}"
         );
     }
@@ -98,7 +98,7 @@ async fn snapshots_without_a_backup_id_are_compared_by_date() {
     };
     let why = rejection(restore(&old, [made(0), made(3_000), made(WEEK_MS)]).await, [2, 0, 1]).await;
     assert!(
-        why.contains("restored from monday of 2023-11-07T22:13:20Z (no backup id)"),
+        why.contains("restored from monday created at 2023-11-07T22:13:20Z (no backup id)"),
         "{why}"
     );
 }

@@ -250,6 +250,6 @@ async fn no_such_folder(bucket: &Bucket, folder: &str) -> Result<Trouble, Troubl
     let mut folders = bucket.owners().await?;
     folders.truncate(NAMED_FOLDERS);
     Ok(Trouble::Other(format!(
-        "--bucket.adopt={folder}: there is no day in such a folder; the bucket has {folders:?}"
+        "--bucket.adopt={folder}: the folder does not exist or contains no partitions; the bucket has {folders:?}"
     )))
 }

@@ -19,23 +19,25 @@ pub struct OldDaysConfig {
     #[command(flatten)]
     pub bucket: BucketConfig,
 
-    /// A day is moved to the bucket so many whole days after its end. From then on it takes no late spans. In a cluster, the
-    /// longest value among the storage nodes applies. Without it: 7d
+    /// Move a daily partition to the bucket this many whole days after its day ends. From then on it is read-only and
+    /// rejects late spans. In a cluster, the longest value among the storage nodes applies. Default: 7d
     #[arg(long = "bucket.after", value_name = "DAYS")]
     pub bucket_after: Option<Period>,
 
-    /// How long the disks keep their copies of a day after queries have begun to read it from the bucket. In a cluster, the
-    /// longest value among the storage nodes applies. Without it: 1h
+    /// How long the local copy of a partition stays on disk after queries start to read it from the bucket. In a
+    /// cluster, the longest value among the storage nodes applies. Default: 1h
     #[arg(long = "bucket.localCopyPeriod")]
     pub bucket_local_copy_period: Option<Period>,
 
-    /// How long the lease on this store's folder in the bucket lasts without renewal, from 1s to 10m. The leader renews it three times
-    /// per period. After a crash, another leader waits this long before it moves or deletes anything there. Without it: 30s
+    /// How long the lease on this deployment's folder in the bucket lasts without renewal, from 1s to 10m. The leader
+    /// renews it three times per period. After a crash, the next leader waits this long before it moves or deletes
+    /// anything there. Default: 30s
     #[arg(long = "bucket.leasePeriod")]
     pub bucket_lease_period: Option<Period>,
 
-    /// Folder in the bucket that a lost cluster or server wrote. Its days are merged with this one's. Nothing in that folder is changed
-    /// or deleted before `vtctl bucket take-over`. A restored backup knows its folder without this flag
+    /// Folder in the bucket that a lost cluster or server wrote. Its partitions are merged with this deployment's.
+    /// Nothing in that folder is changed or deleted until you run `vtctl bucket take-over`. A restored backup finds its
+    /// folder without this flag
     #[arg(long = "bucket.adopt", value_name = "FOLDER")]
     pub bucket_adopt: Option<String>,
 }
@@ -60,11 +62,11 @@ impl OldDaysConfig {
             ("adopt", adopt.is_some()),
         ];
         if let Some((flag, _)) = given.iter().find(|(_, is_given)| *is_given && !has_bucket) {
-            return Err(format!("--bucket.{flag} needs a --bucket.url"));
+            return Err(format!("--bucket.{flag} requires --bucket.url"));
         }
         if let Some(folder) = adopt.filter(|folder| folder.contains(['/', ':'])) {
             return Err(format!(
-                "--bucket.adopt is the name of a folder right below --bucket.url, got {folder:?}"
+                "--bucket.adopt must be the name of a folder directly under --bucket.url, got {folder:?}"
             ));
         }
         let lease_period = self.bucket_lease_period.map_or(LEASE_PERIOD, Duration::from);
@@ -110,6 +112,6 @@ mod tests {
             bucket_adopt: Some("s3://traces/old".to_owned()),
             ..OldDaysConfig::default()
         };
-        assert!(adopt.policy(true).unwrap_err().contains("right below"));
+        assert!(adopt.policy(true).unwrap_err().contains("directly under"));
     }
 }

@@ -51,7 +51,7 @@ impl NodeBucket {
         let has_day = self.engine.has_spans_of(day);
         for slots in cut(part, &here).into_iter().filter(|_| has_day) {
             if self.is_given_up(generation) {
-                return Err(Trouble::Other("the attempt was given up".to_owned()));
+                return Err(Trouble::Other("the attempt was aborted".to_owned()));
             }
             let (extent, writer) = (Extent::of(held.slots, slots.clone()), home.writer(generation));
             let run = bucket.write(&self.engine, day, extent, &writer).await?;

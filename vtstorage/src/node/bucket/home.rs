@@ -139,11 +139,12 @@ impl NodeBucket {
         match (&now.days.home, stored) {
             (Some(home), None) if !now.days.days.is_empty() => return Err(Trouble::no_marker(bucket, home)),
             (Some(home), Some(_)) if home.store != now.store => {
-                self.make_home(bucket, &now, "this store was restored from a backup")
+                self.make_home(bucket, &now, "this deployment was restored from a backup")
                     .await?;
             }
             (Some(_), Some(stored)) if !stored.marker.job.is_known_to(&now.days) => {
-                let why = "another store has written there since this one's disks were copied, or has taken it over";
+                let why = "another deployment has taken over the folder, or has written to it since this deployment's disks \
+                     were copied";
                 self.make_home(bucket, &now, why).await?;
             }
             (Some(home), Some(stored)) => match self.lease.judge(&stored.marker, term, watch) {
@@ -154,11 +155,15 @@ impl NodeBucket {
                         self.lease.set_status(LeaseStatus::Waiting(host));
                         return Ok(None);
                     }
-                    let why = format!("this store is a clone of one on {host}, which runs and holds the lease");
+                    let why =
+                        format!("this deployment is a clone of one on {host}, which is running and holds the lease");
                     self.make_home(bucket, &now, &why).await?;
                 }
             },
-            _ => self.make_home(bucket, &now, "its marker is gone").await?,
+            _ => {
+                self.make_home(bucket, &now, "the folder's marker object is missing")
+                    .await?
+            }
         }
         self.ledger.current().await.map(Some)
     }
@@ -182,7 +187,7 @@ impl NodeBucket {
             self.lease.acquire(bucket, &home.folder, Some(stored), now).await?;
         }
         if home.url != url {
-            tracing::info!(from = home.url, to = url, "the bucket has another address");
+            tracing::info!(from = home.url, to = url, "the bucket URL has changed");
             let moved = BucketHome { url, ..home.clone() };
             self.ledger.change(BucketChange::Home(moved)).await?;
         } else if is_behind {
@@ -211,13 +216,17 @@ impl NodeBucket {
         let erased = finished.last().map_or(0, |erasure| erasure.number);
         self.recover(RecoveryChange::NewFolder { home, found_on, erased })
             .await?;
-        tracing::info!(url = bucket.url(), folder, "old days go to this folder of the bucket");
+        tracing::info!(
+            url = bucket.url(),
+            folder,
+            "tiered storage uses this folder in the bucket"
+        );
         if let Some(former) = &now.days.home {
             tracing::warn!(
                 folder = former.folder,
                 why,
-                "this store reads its former folder, and deletes nothing there. If the folder's owner is gone for good, run \
-                 `vtctl bucket take-over`"
+                "this deployment reads its former folder, but deletes nothing there. If the folder's owner is \
+                 permanently gone, run `vtctl bucket take-over`"
             );
         }
         Ok(())

@@ -127,7 +127,7 @@ impl NodeBucket {
             let settle = Box::pin(swept.settle_own(bucket, &home, day));
             match self.while_owner(bucket, settle).await {
                 Err(why) if why.is_loss() && home.now.days.is_on_disks(day) => {
-                    tracing::warn!(day = %Date(day), %why, "a day is moved to the bucket once more");
+                    tracing::warn!(day = %Date(day), %why, "moving a partition to the bucket again");
                     let why = why.to_string();
                     return self.ledger.change(BucketChange::MoveAgain { day, why }).await;
                 }
@@ -135,7 +135,7 @@ impl NodeBucket {
             }
         }
         self.ledger.change(BucketChange::Release { before }).await?;
-        tracing::info!(before = %Date(before), "the disks let go of days that are in the bucket");
+        tracing::info!(before = %Date(before), "releasing the local copies of partitions that are in the bucket");
         Ok(self.engine.hit(Failpoint::BucketReleased)?)
     }
 }

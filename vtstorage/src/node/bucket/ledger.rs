@@ -127,7 +127,7 @@ impl Ledger {
 
     /// As [`Self::agreed`], for a caller that has seen a state before.
     pub(super) async fn current(&self) -> Result<Agreed, Trouble> {
-        let no_cluster = || Trouble::Other("the node has no cluster yet".to_owned());
+        let no_cluster = || Trouble::Other("this node has not joined a cluster yet".to_owned());
         self.agreed().await?.ok_or_else(no_cluster)
     }
 
@@ -150,7 +150,7 @@ impl Ledger {
             final_before: self.keeper.final_before(),
             erasure: erasures.0.last().map_or(0, |last| last.number),
             holders: match pending {
-                Some(erasure) => Err(format!("erasure {} is not carried out", erasure.number)),
+                Some(erasure) => Err(format!("erasure {} has not finished", erasure.number)),
                 None => Ok([self.id()].into()),
             },
         };
@@ -235,7 +235,9 @@ impl Ledger {
         epochs.applied(state);
         match epochs.quiet(state.sealed, CATCH_UP).await {
             true => Ok(()),
-            false => Err(Trouble::Other("spans of the day are still being written".to_owned())),
+            false => Err(Trouble::Other(
+                "spans are still being written to the partition".to_owned(),
+            )),
         }
     }
 

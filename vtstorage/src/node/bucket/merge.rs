@@ -54,7 +54,7 @@ impl Rewrite<'_> {
                 spans_here = known.map_or(0, MovedDay::spans),
                 spans_there = pending.runs.iter().map(|run| run.spans).sum::<u64>(),
                 spans_merged = spans(&merged.runs),
-                "adopting a partition of another store"
+                "adopting a partition of another deployment"
             );
         }
         let adoption = Adoption {

@@ -80,8 +80,9 @@ enum Trouble {
     #[error(transparent)]
     NotAgreed(#[from] WriteError),
     #[error(
-        "--bucket.url={url} lacks the marker object {marker} as it was written to {written_to}: correct the flag, or copy all of the \
-         bucket. If only the marker is lost, run `vtctl bucket repair`; if the bucket is lost for good, `vtctl bucket discard all`"
+        "--bucket.url={url} lacks the marker object {marker} that was written to {written_to}: correct the flag, or \
+         copy the whole bucket. If only the marker is lost, run `vtctl bucket repair`; if the bucket is permanently \
+         lost, run `vtctl bucket discard all`"
     )]
     NoMarker {
         url: String,
@@ -96,17 +97,17 @@ enum Trouble {
     #[error("the leader does not own a folder in the bucket yet")]
     NotOwner,
     #[error(
-        "nothing is written to the bucket or deleted there after a forced recovery, as the storage nodes that were left behind may \
-         still use it. Bring them back, replace them, or run `vtctl remove NODE` for each"
+        "writes and deletions in the bucket are suspended after a forced recovery, because the excluded storage nodes \
+         may still use it. Bring them back, replace them, or run `vtctl remove NODE` for each"
     )]
     LeftBehind,
     #[error("this node has no --bucket.url")]
     NoFlag,
     #[error(transparent)]
     BadRequest(#[from] JsonRejection),
-    #[error("give a day such as 2026-03-14, or `all`, got {0:?}")]
+    #[error("expected a date such as 2026-03-14, or `all`, got {0:?}")]
     NotADay(String),
-    #[error("{0} is not in the bucket")]
+    #[error("partition {0} is not in the bucket")]
     NotInBucket(Date),
     /// An admin request would do harm.
     #[error("{0}")]
@@ -232,7 +233,7 @@ impl NodeBucket {
             pause = match &failure {
                 None => LOOK,
                 Some(why) => {
-                    tracing::warn!(%why, "work on the bucket has failed; trying again");
+                    tracing::warn!(%why, "a tiered storage operation failed; retrying");
                     (pause * 2).min(LONGEST_PAUSE)
                 }
             };
@@ -269,7 +270,7 @@ impl NodeBucket {
         if now.days.days.range(..now.facts.first_day).next().is_none() {
             return Ok(());
         }
-        tracing::info!(before = %Date(now.facts.first_day), "days in the bucket are past their retention");
+        tracing::info!(before = %Date(now.facts.first_day), "partitions in the bucket are past their retention");
         self.ledger.change(BucketChange::Forget).await
     }
 

@@ -115,7 +115,7 @@ impl NodeBucket {
         context: QueryContext,
     ) -> Result<NodeAnswers, QueryError> {
         if self.ledger.has_heritage() {
-            let why = "the cluster has yet to take over the days that this node has moved to the bucket";
+            let why = "the cluster has not yet imported the partitions that this node moved to the bucket";
             return Err(QueryError::Unavailable(why.to_owned()));
         }
         let extent = Some(extent);
@@ -157,7 +157,8 @@ impl NodeBucket {
             Some(version) => days.read_before_at(version).ok_or_else(just_moved)?,
             None if days.earlier.is_empty() => days.read_before,
             None => {
-                let why = "spans move between nodes and to the bucket at once: upgrade vtselect, or ask again later";
+                let why = "rebalancing and a move to the bucket are running at the same time: upgrade vtselect, or retry \
+                     later";
                 return Err(QueryError::Storage(why.to_owned()));
             }
         };
@@ -250,7 +251,8 @@ impl NodeBucket {
     fn outage_cause(&self) -> String {
         match self.bucket.as_ref().and_then(Bucket::last_error) {
             Some(error) => error.public_message(),
-            None => "the bucket does not have this store's folder, or is not mounted (see /cluster/bucket)".to_owned(),
+            None => "the bucket does not contain this deployment's folder, or is not mounted (see /cluster/bucket)"
+                .to_owned(),
         }
     }
 
@@ -295,7 +297,7 @@ impl NodeBucket {
         first_local_day: u32,
         held_parts: usize,
     ) -> Result<NodeAnswers, QueryError> {
-        let why = "some of the days are in the bucket, and a storage node has no --bucket.url";
+        let why = "some of the partitions are in the bucket, but a storage node has no --bucket.url";
         let bucket = self
             .bucket
             .as_ref()
@@ -346,7 +348,7 @@ fn has_all_epochs(state: &ClusterState, extent: &Extent) -> bool {
 }
 
 fn just_moved() -> QueryError {
-    QueryError::Unavailable("days were moved to the bucket while the query ran: ask again".to_owned())
+    QueryError::Unavailable("partitions were moved to the bucket while the query ran: retry the query".to_owned())
 }
 
 /// A select node takes a storage node for dead that is unavailable, and keeps other queries from it. This one is there.

@@ -63,7 +63,7 @@ pub(super) async fn reopen(
         Err(why) => return error(StatusCode::BAD_REQUEST, why),
     };
     if let Err(refusal) = reopening.check(&now.facts.keeping, &now.days) {
-        let why = format!("{refusal}. Without a day, `vtctl reopen` reopens all later partitions");
+        let why = format!("{refusal}. Without a date, `vtctl reopen` reopens all later partitions");
         return error(StatusCode::CONFLICT, why);
     }
     let effect = describe(reopening, &now);
@@ -87,17 +87,18 @@ fn describe(reopening: Reopening, now: &Agreed) -> String {
     sentences.extend(ReopenError::find(keeping, &now.days).map(|limit| format!("{limit}.")));
     if reopening.from < closed_before && keeping.days.range(reopening.from..).next().is_some() {
         sentences.push(
-            "Reopened partitions whose downsampling was undone are downsampled again when they close.".to_owned(),
+            "Reopened partitions whose downsampling was undone are downsampled again when they become read-only."
+                .to_owned(),
         );
     }
     sentences.push(if reopening.pause_until > now.facts.today {
         format!(
-            "No partition is closed before {} 00:00 UTC. Until then, writable partitions are neither downsampled nor moved to the \
-             bucket, and keep their disk space.",
+            "No partition becomes read-only before {} 00:00 UTC. Until then, writable partitions are neither \
+             downsampled nor moved to the bucket, and keep their disk space.",
             Date(reopening.pause_until)
         )
     } else {
-        "Partitions that are due are closed right away.".to_owned()
+        "Partitions that are due become read-only immediately.".to_owned()
     });
     sentences.join(" ")
 }

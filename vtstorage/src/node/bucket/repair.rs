@@ -128,7 +128,7 @@ impl NodeBucket {
         let Some(home) = &now.days.home else {
             return match discard {
                 Discard::Day(day) => Err(Trouble::NotInBucket(Date(day))),
-                _ => Ok("This store has no folder in a bucket.".to_owned()),
+                _ => Ok("This deployment has no folder in a bucket.".to_owned()),
             };
         };
         let Some(bucket) = &self.bucket else {
@@ -157,7 +157,7 @@ impl NodeBucket {
                 _ => return Err(Trouble::no_marker(bucket, home)),
             }
             let name = Marker::name(&home.folder);
-            effects.push(format!("The marker object {name} is lost, and is written again."));
+            effects.push(format!("The marker object {name} is missing and will be rewritten."));
             if is_empty {
                 effects.push(
                     "If the bucket is only unmounted or being restored, stop here: nothing is lost yet.".to_owned(),
@@ -175,7 +175,10 @@ impl NodeBucket {
             effects.extend(self.repair_partition(bucket, &now, loss, discard, is_dry_run).await?);
         }
         if effects.is_empty() {
-            effects.push("The bucket lacks no object. `vtctl bucket discard DAY` also finds damaged ones.".to_owned());
+            effects.push(
+                "No objects are missing from the bucket. `vtctl bucket discard DAY` also finds damaged ones."
+                    .to_owned(),
+            );
         }
         Ok(effects.join("\n"))
     }
@@ -206,20 +209,21 @@ impl NodeBucket {
             return Ok(effects);
         } else if now.days.is_on_disks(day) {
             effects.push(format!(
-                "The disks still have {date}. It is read from them and moved once more: no span is lost."
+                "Partition {date} is still on local disk. It is read from there and moved to the bucket again: no span is lost."
             ));
             let why = "an operator has it moved once more".to_owned();
             BucketChange::MoveAgain { day, why }
         } else if discard == Discard::Nothing {
             effects.push(format!(
-                "{}. Restore the objects, or give them up with `vtctl bucket discard {date}`.",
+                "{}. Restore the objects, or discard them with `vtctl bucket discard {date}`.",
                 loss.share()
             ));
             return Ok(effects);
         } else {
             effects.push(format!(
-                "{}. The leader reads the day, keeps all that is readable, and discards the rest for good: results without those \
-                 spans then count as complete. If the objects can be restored, as from a version that the bucket keeps, do that instead.",
+                "{}. The leader reads the partition, keeps all readable spans, and permanently discards the rest: \
+                 results without those spans then count as complete. If you can restore the objects, for example \
+                 through bucket versioning, do that instead.",
                 loss.share()
             ));
             BucketChange::Recover(RecoveryChange::DiscardLostObjects { day })
@@ -236,7 +240,7 @@ impl NodeBucket {
         for (day, moved) in &now.days.days {
             let date = Date(*day);
             effects.push(if now.days.is_on_disks(*day) {
-                format!("The disks still have {date}: no span is lost.")
+                format!("Partition {date} is still on local disk: no span is lost.")
             } else {
                 format!(
                     "All {} spans of {date} are discarded, 100 % of that day's traces.",
@@ -246,8 +250,9 @@ impl NodeBucket {
         }
         if let Some(home) = &now.days.home {
             effects.push(format!(
-                "This store gives up its folder {folder} in {url}. It deletes nothing there, and erasures no longer reach it. If the \
-                 folder turns up again, --bucket.adopt={folder} brings its days back.",
+                "This deployment abandons its folder {folder} in {url}. It deletes nothing there, and erasures no \
+                 longer apply to it. If the folder becomes available again, --bucket.adopt={folder} restores its \
+                 partitions.",
                 folder = home.folder,
                 url = home.url
             ));
@@ -255,7 +260,7 @@ impl NodeBucket {
         if !is_dry_run {
             tracing::warn!(
                 days = now.days.days.len(),
-                "giving up the bucket, as an operator has requested"
+                "abandoning the bucket, as requested by an operator"
             );
             self.recover(RecoveryChange::Abandon).await?;
         }

@@ -33,22 +33,22 @@ impl NodeBucket {
     }
 
     pub(super) async fn publish(&self) {
-        describe_gauge!("vt_bucket_partitions", "days that have spans in the bucket");
+        describe_gauge!("vt_bucket_partitions", "Partitions that have spans in the bucket");
         describe_gauge!(
             "vt_bucket_stored_bytes",
-            "bytes of all days in the bucket; each storage node tells the whole"
+            "Size of all partitions in the bucket; every storage node reports the cluster total"
         );
         describe_gauge!(
             "vt_bucket_partitions_waiting",
-            "days with spans on this node that are old enough to be moved to the bucket, and are not moved yet"
+            "Partitions on this node that are due to be moved to the bucket"
         );
         describe_gauge!(
             "vt_bucket_partitions_to_thin",
-            "days in the bucket that are old enough to be thinned, and are not thinned yet"
+            "Partitions in the bucket that are due to be downsampled"
         );
         describe_gauge!(
             "vt_bucket_failing",
-            "1 while this node cannot use the bucket, or days cannot be moved there, thinned, written anew or deleted"
+            "1 while this node cannot use the bucket, or partitions cannot be moved there, downsampled, rewritten or deleted"
         );
         loop {
             let report = self.report().await;
@@ -104,22 +104,22 @@ impl NodeBucket {
     pub(super) fn failure(&self) -> Option<String> {
         let days = self.engine.bucket_days();
         let without_flag = (self.bucket.is_none() && self.is_needed())
-            .then(|| "days are in the bucket or on their way there, and this node has no --bucket.url".to_owned());
+            .then(|| "partitions are in the bucket or being moved there, but this node has no --bucket.url".to_owned());
         let of_moves = days.failures.as_ref().filter(|_| self.bucket.is_some());
         without_flag
             .or_else(|| self.unusable.lock().clone())
             .or_else(|| self.failure.lock().clone())
             .or_else(|| self.bucket.as_ref()?.failure())
             .or_else(|| self.thinning_failure.lock().clone())
-            .or_else(|| of_moves.map(|(count, why)| format!("a move has failed, {count} in a row: {why}")))
+            .or_else(|| of_moves.map(|(count, why)| format!("a move to the bucket failed ({count} in a row): {why}")))
     }
 
     /// What keeps the `waiting` days from moving, or an erasure from ending.
     fn obstacle(&self, now: &Agreed, waiting: usize) -> Option<String> {
         if self.bucket.is_none() {
             return Some(
-                "the cluster has a folder in a bucket, and this node has no --bucket.url: no day moves. Give it the flag, or stop \
-                 using the bucket with `vtctl bucket discard all`"
+                "the cluster uses tiered storage, but this node has no --bucket.url, so no partition is moved. Set \
+                 the flag, or stop using the bucket with `vtctl bucket discard all`"
                     .to_owned(),
             );
         }
@@ -131,11 +131,12 @@ impl NodeBucket {
         }
         if self.ledger.state().is_some_and(|state| state.level < Level::RECOVERY) {
             return Some(
-                "work on the bucket waits until all storage nodes run this release: upgrade all of them".to_owned(),
+                "tiered storage operations are paused until all storage nodes run this release: upgrade all of them"
+                    .to_owned(),
             );
         }
         if let Some(blocker) = self.schedule().blocker.filter(|_| waiting > 0) {
-            return Some(format!("the oldest day waits: {blocker}"));
+            return Some(format!("the oldest partition cannot be moved yet: {blocker}"));
         }
         let why = match (&now.facts.holders, now.days.moving()) {
             (_, Some(_)) => return None,
@@ -145,28 +146,30 @@ impl NodeBucket {
             // To wait until a day can no longer be undone is no trouble.
             _ => return None,
         };
-        Some(format!("the oldest day waits: {why}"))
+        Some(format!("the oldest partition cannot be moved yet: {why}"))
     }
 
     pub(super) fn warnings(&self, now: &Agreed) -> Vec<String> {
         let mut warnings = Vec::new();
         if let LeaseStatus::Waiting(host) = self.lease.status() {
             warnings.push(format!(
-                "a process on {host} holds the lease on the folder in the bucket. Nothing is moved or deleted there until the lease \
-                 has expired. If it is renewed, this store is a clone, and gets a folder of its own"
+                "a process on {host} holds the lease on the folder in the bucket. Nothing is moved or deleted there \
+                 until the lease expires. If the lease is renewed, this deployment is a clone and gets its own folder"
             ));
         }
         let pending: BTreeSet<u32> = now.days.to_adopt(now.facts.first_day).map(|(_, day)| day).collect();
         if let (Some(first), Some(last)) = (pending.first(), pending.last()) {
             let mut warning = format!(
-                "results from {} to {} may lack spans until these days are adopted from another store's folder in the bucket",
+                "results from {} to {} may lack spans until these partitions are adopted from another deployment's \
+                 folder in the bucket",
                 Date(*first),
                 Date(*last)
             );
             if last + 1 >= now.facts.today {
                 let today = Date(now.facts.today);
                 warning += &format!(
-                    ". The store still counts from {today}: it follows the clock an hour after today's spans arrive"
+                    ". The reference date for retention is still {today}: it catches up with the clock an hour after \
+                     today's spans arrive"
                 );
             }
             warnings.push(warning);
@@ -175,17 +178,17 @@ impl NodeBucket {
         for (folder, predecessor) in &now.days.predecessors {
             if predecessor.ownership == Ownership::Foreign && has_days(predecessor) {
                 warnings.push(format!(
-                    "this store reads the folder {folder} in the bucket, which belongs to the store that it was restored, cloned or \
-                     adopted from. Retention, downsampling and erasures delete nothing there. If that store is gone for good, run \
-                     `vtctl bucket take-over`"
+                    "this deployment reads the folder {folder} in the bucket, which belongs to the deployment that it \
+                     was restored, cloned or adopted from. Retention, downsampling and erasures delete nothing there. \
+                     If that deployment is permanently gone, run `vtctl bucket take-over`"
                 ));
             }
         }
         let after_days = self.schedule().value.after_days;
         if self.bucket.is_some() && now.facts.today > 0 && now.days_kept() <= after_days + DAYS_TO_BE_WORTH_IT {
             warnings.push(format!(
-                "days expire almost as soon as they move to the bucket, after {after_days} days: raise the retention, or lower \
-                 --bucket.after"
+                "partitions expire almost as soon as they move to the bucket, after {after_days} days: raise the \
+                 retention, or lower --bucket.after"
             ));
         }
         warnings

@@ -137,7 +137,12 @@ impl NodeBucket {
         let hash = erasure.order.list_sha256.clone();
         let read = move || ErasureList::parse(&text.filter(|text| sha256(text) == hash)?).ok();
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
-        let missing = || Trouble::Other(format!("the list of erasure {} is not here yet", erasure.number));
+        let missing = || {
+            Trouble::Other(format!(
+                "this node has not received the list of erasure {} yet",
+                erasure.number
+            ))
+        };
         list.map(Arc::new).ok_or_else(missing)
     }
 }
@@ -175,7 +180,11 @@ impl Rewrite<'_> {
         let is_final = record.stage == ThinStage::Final;
         // Half a day has passed since it was read back, and it is about to be all that there is.
         if (is_final || self.now.days.to_repair.contains(&day)) && !self.is_sound(day, &thinned).await? {
-            tracing::warn!(day = %Date(day), "some of a thinned day is lost in the bucket: it is whole again, and thinned anew");
+            tracing::warn!(
+                day = %Date(day),
+                "objects of a downsampled partition are missing from the bucket: reverting to the full copy, which \
+                 will be downsampled again"
+            );
             let generation = self.writer.generation;
             return (self.node.ledger.change(BucketChange::ThinAgain { generation, day })).await;
         }
@@ -207,7 +216,10 @@ impl Rewrite<'_> {
         left.retain(|run| run.spans > 0);
         let spans = |runs: &[MovedRun]| runs.iter().map(|run| run.spans).sum::<u64>();
         let lost = spans(runs) - spans(&left);
-        tracing::warn!(day = %Date(day), lost, "a day in the bucket does without its lost objects, as an operator has ordered");
+        tracing::warn!(
+            day = %Date(day), lost,
+            "discarded the lost objects of a partition in the bucket, as requested by an operator"
+        );
         Ok(left)
     }
 

@@ -44,7 +44,7 @@ async fn taken_over(bucket: &Bucket, home: &AtHome, folder: &str) -> Result<Writ
         .map(|stored| stored.marker.successor);
     // Any other store would have written the marker before it used the folder.
     if successor.is_some_and(|successor| successor.as_ref() != Some(&home.folder)) {
-        let why = format!("another store owns the folder {folder} in the bucket now: nothing is deleted there");
+        let why = format!("another deployment now owns the folder {folder} in the bucket: nothing is deleted there");
         return Err(Trouble::Other(why));
     }
     Ok(Writer {

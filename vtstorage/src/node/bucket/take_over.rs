@@ -54,7 +54,9 @@ impl NodeBucket {
         let foreign = predecessors.filter(|(_, predecessor)| predecessor.ownership == Ownership::Foreign);
         let folders: BTreeSet<String> = foreign.map(|(folder, _)| folder.clone()).collect();
         if folders.is_empty() {
-            return Ok("There is nothing to take over: this store reads no folder of another one.".to_owned());
+            return Ok(
+                "There is nothing to take over: this deployment reads no folder of another deployment.".to_owned(),
+            );
         }
         let own_folder = self.verify_folder(bucket).await?.folder;
         let mut expired = 0;
@@ -68,8 +70,10 @@ impl NodeBucket {
                 let successor = stored.marker.successor.as_ref();
                 let is_known = |next: &&String| **next == own_folder || now.days.predecessors.contains_key(*next);
                 if let Some(next) = successor.filter(|next| !is_known(next)) {
-                    let why =
-                        format!("the store of the folder {next} has taken over before: try again when it is listed");
+                    let why = format!(
+                        "the deployment that owns the folder {next} has already performed a takeover: retry when \
+                         `vtctl bucket` lists that folder"
+                    );
                     return Err(Trouble::Refused(why));
                 }
             }
@@ -85,7 +89,7 @@ impl NodeBucket {
             let folders = folders.clone();
             tracing::warn!(
                 ?folders,
-                "taking over folders in the bucket, as an operator has requested"
+                "taking over folders in the bucket, as requested by an operator"
             );
             self.recover(RecoveryChange::Claim { folders }).await?;
         }
@@ -124,8 +128,9 @@ async fn expired_days(bucket: &Bucket, folder: &str, now: &Agreed) -> Result<usi
         let owner_keeps_from = now.facts.today.saturating_sub(days_kept).saturating_add(1);
         if let Some((day, _)) = records.range(owner_keeps_from..).find(|(day, _)| !was_adopted(day)) {
             return Err(Trouble::Refused(format!(
-                "the store of the folder {folder} kept about {days_kept} days, and this one would delete {} at once. First run \
-                 `vtctl settings retention={days_kept}d --yes`. You can shorten the retention again afterwards",
+                "the deployment that wrote the folder {folder} kept about {days_kept} days, and this one would delete \
+                 partition {} immediately. First run `vtctl settings retention={days_kept}d --yes`. You can shorten \
+                 the retention again afterwards",
                 Date(*day)
             )));
         }
@@ -145,8 +150,8 @@ async fn await_expiry(bucket: &Bucket, folder: &str) -> Result<Option<StoredMark
         stored = Marker::read(bucket, folder).await?;
         if stored.as_ref().and_then(|stored| stored.marker.lease.as_ref()) != Some(&lease) {
             return Err(Trouble::Refused(format!(
-                "the folder {folder} has a live owner: a store on {} still renews its lease. Stop that store for good first. \
-                 Nothing was changed",
+                "the folder {folder} has a live owner: a deployment on {} still renews its lease. Stop that \
+                 deployment permanently first. Nothing was changed",
                 lease.host
             )));
         }
@@ -158,12 +163,12 @@ fn effect(folders: &BTreeSet<String>, expired: usize, bucket: &Bucket) -> String
     let names: Vec<&str> = folders.iter().map(String::as_str).collect();
     let expired = match expired {
         0 => String::new(),
-        days => format!(" Days there that are past this store's retention are deleted for good: {days}."),
+        days => format!(" Partitions there that are past this deployment's retention are permanently deleted: {days}."),
     };
     format!(
-        "This store takes over {} in {}. It adopts all days there, and then its retention, downsampling and erasures delete objects \
-         there.{expired} The store that wrote them must be gone for good: the takeover waits until its lease has expired. \
-         `vtctl bucket` shows the progress.",
+        "This deployment takes over {} in {}. It adopts all partitions there, and then its retention, downsampling \
+         and erasures delete objects there.{expired} The deployment that wrote them must be permanently gone: the \
+         takeover waits until its lease has expired. `vtctl bucket` shows the progress.",
         names.join(" and "),
         bucket.url()
     )

@@ -56,7 +56,7 @@ impl FailedDays {
 
     fn first(&self) -> Option<String> {
         let (day, failed) = self.days.first_key_value()?;
-        Some(format!("{} cannot be thinned: {}", Date(*day), failed.why))
+        Some(format!("cannot downsample partition {}: {}", Date(*day), failed.why))
     }
 }
 
@@ -85,7 +85,10 @@ impl NodeBucket {
         swept.has_left(day);
         let Err(why) = outcome else { return Ok(()) };
         if self.is_wanted(generation, rules).await? {
-            tracing::warn!(day = %Date(day), %why, "a day in the bucket cannot be thinned: it stays whole, and is tried again");
+            tracing::warn!(
+                day = %Date(day), %why,
+                "cannot downsample a partition in the bucket; keeping the full copy and retrying"
+            );
             failed.add(day, why.to_string());
         }
         self.give_up(generation, None).await
@@ -106,7 +109,7 @@ impl NodeBucket {
         let (writer, mut runs) = (home.writer(generation), Vec::new());
         for whole in days.days.get(&day).into_iter().flat_map(|moved| &moved.runs) {
             if !self.is_wanted(generation, rules).await? {
-                return Err(Trouble::Other("the attempt was given up".to_owned()));
+                return Err(Trouble::Other("the attempt was aborted".to_owned()));
             }
             // A trace is kept whole if it goes on in another run: on the next day, or on the same one after a merge.
             let mut beside = runs_seen(days, None, |other| other.abs_diff(day) <= 1, Some(&whole.slots));
@@ -124,7 +127,7 @@ impl NodeBucket {
             time: BinTime::new(0, self.trash_period().value, UnixNanos::now()),
         };
         self.ledger.change(BucketChange::Thinned(thinned.into())).await?;
-        tracing::info!(day = %Date(day), kept, took = ?begun.elapsed(), "thinned a day in the bucket");
+        tracing::info!(day = %Date(day), kept, took = ?begun.elapsed(), "downsampled a partition in the bucket");
         Ok(self.engine.hit(Failpoint::BucketEditionShown)?)
     }
 

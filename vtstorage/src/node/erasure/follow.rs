@@ -26,11 +26,11 @@ impl NodeEraser {
     pub async fn follow(self: Arc<Self>) {
         describe_gauge!(
             "vt_erasures_pending",
-            "orders to erase that this node has not carried out to the end"
+            "Erasure requests that this node has not finished"
         );
         describe_gauge!(
             "vt_erasures_in_force",
-            "orders to erase whose spans are dropped when they come again"
+            "Erasure requests whose spans are dropped if they arrive again"
         );
         // Apart: doors are opened and others are told also while a pass takes long.
         tokio::join!(self.make_passes(), self.keep_books());
@@ -55,11 +55,11 @@ impl NodeEraser {
             let outcome = self.pass(pending.into_iter().map(|of| of.order).collect()).await;
             *self.trouble.lock() = outcome.as_ref().err().map(ToString::to_string);
             if let Err(why) = outcome {
-                tracing::warn!(orders = ?numbers, %why, "orders to erase are not carried out yet; trying again");
+                tracing::warn!(orders = ?numbers, %why, "cannot finish erasure requests; retrying");
                 sleep(pause).await;
                 pause = (pause * 2).min(PAUSES.1);
             } else {
-                tracing::info!(orders = ?numbers, "carried out orders to erase");
+                tracing::info!(orders = ?numbers, "finished erasure requests");
                 pause = PAUSES.0;
             }
         }
@@ -87,7 +87,7 @@ impl NodeEraser {
             }
         }
         Err(WriteError::Unavailable(
-            "no node that is there gives the list".to_owned(),
+            "no reachable node provided the erasure list".to_owned(),
         ))
     }
 
@@ -103,7 +103,7 @@ impl NodeEraser {
                 if !ended.is_empty()
                     && let Err(why) = self.engine.forget_erasures(ended).await
                 {
-                    tracing::warn!(%why, "the lists of erasures that are over cannot be deleted yet");
+                    tracing::warn!(%why, "cannot delete the lists of ended erasures yet");
                     sleep(PAUSES.1).await;
                 }
                 if let Some(change) = self.news(&agreed) {
@@ -111,7 +111,7 @@ impl NodeEraser {
                         // There may be more.
                         Ok(()) => sleep(Duration::from_millis(10)).await,
                         Err(why) => {
-                            tracing::debug!(%why, "the others cannot be told of an erasure yet");
+                            tracing::debug!(%why, "cannot notify the other nodes of an erasure yet");
                             sleep(LOOK).await;
                         }
                     }

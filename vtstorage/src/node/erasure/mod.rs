@@ -87,8 +87,9 @@ impl NodeEraser {
         progress.needs_takeover = !folders.iter().all(is_claimed);
         let left = if progress.needs_takeover {
             Some(format!(
-                "no query finds it, but it is still in objects of another store's folder in the bucket: {}. If that store is gone \
-                 for good, run `vtctl bucket take-over`. If it runs, erase it there too",
+                "the data is hidden from queries, but still exists in another deployment's folder in the bucket: {}. \
+                 If that deployment is permanently gone, run `vtctl bucket take-over`. If it is running, erase the \
+                 data there too",
                 folders.join(", ")
             ))
         } else {
@@ -109,7 +110,7 @@ impl NodeEraser {
         match self.engine.overdue_erasure(&state.erasures) {
             None => Ok(()),
             Some(number) => Err(QueryError::Unavailable(format!(
-                "this node has yet to carry out erasure {number}"
+                "this node has not applied erasure {number} yet"
             ))),
         }
     }
@@ -119,9 +120,9 @@ impl NodeEraser {
 impl Eraser for NodeEraser {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
         let agreed = self.ledger.agreed();
-        let agreed = agreed.ok_or_else(|| WriteError::Unavailable("the node has no cluster yet".into()))?;
+        let agreed = agreed.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))?;
         let snapshots = self.snapshots.list().await;
-        let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("its snapshots: {error}")))?;
+        let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
         let (mut progress, trouble) = (self.engine.erasure_progress(), self.trouble.lock().clone());
         for erasure in agreed.erasures.in_force() {
             let progress = progress.entry(erasure.order.id).or_default();
@@ -148,7 +149,7 @@ impl Eraser for NodeEraser {
             .agreed()
             .map_or(0, |agreed| agreed.erasures.in_force().count());
         if self.engine.erasure_progress().len() >= ordered + MOST_UNORDERED {
-            let why = "too many lists wait for their orders: they are deleted after an hour";
+            let why = "too many erasure lists have no erasure request yet: they are deleted after an hour";
             return Err(WriteError::Unavailable(why.to_owned()));
         }
         Ok(self.engine.keep_erasure_list(id, list).await?)
@@ -156,7 +157,7 @@ impl Eraser for NodeEraser {
 
     async fn list(&self, id: ErasureId) -> Result<Bytes, WriteError> {
         let list = self.engine.erasure_list(id).await?;
-        list.ok_or_else(|| WriteError::Unavailable("this node does not have the list".to_owned()))
+        list.ok_or_else(|| WriteError::Unavailable("this node does not have the erasure list".to_owned()))
     }
 
     async fn order(&self, order: ErasureOrder) -> Result<(), WriteError> {
@@ -165,7 +166,9 @@ impl Eraser for NodeEraser {
         let read = move || ErasureList::parse(&text).ok().filter(|_| sha256(&text) == hash);
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
         if !list.is_some_and(|list| list.tenant() == order.tenant && *list.target() == order.target) {
-            return Err(WriteError::Invalid("the order does not fit its list".to_owned()));
+            return Err(WriteError::Invalid(
+                "the erasure request does not match its list".to_owned(),
+            ));
         }
         self.ledger.change(ErasureChange::Order(order.into())).await
     }

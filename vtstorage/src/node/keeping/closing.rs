@@ -12,7 +12,7 @@ impl NodeKeeper {
         loop {
             sleep(LOOK).await;
             if let Err(error) = self.close_if_due().await {
-                tracing::debug!(%error, "partitions cannot be closed for downsampling yet");
+                tracing::debug!(%error, "cannot make partitions read-only for downsampling yet");
             }
         }
     }

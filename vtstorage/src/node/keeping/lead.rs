@@ -52,7 +52,7 @@ impl NodeKeeper {
             for change in changes.into_iter().chain(self.steps(&now)).flatten() {
                 match self.ledger.change(change.clone()).await {
                     Ok(()) => tell(&change),
-                    Err(why) => tracing::debug!(%why, ?change, "a day cannot come a step further yet"),
+                    Err(why) => tracing::debug!(%why, ?change, "cannot advance the downsampling of a partition yet"),
                 }
             }
         }
@@ -113,7 +113,10 @@ impl Leader {
         if self.differs_since.get_or_insert_with(Instant::now).elapsed() < pause {
             return None;
         }
-        tracing::warn!(day = %Date(making.day), why = making.differs, "the replicas would thin a day differently: they fetch from each other what they lack, and try again");
+        tracing::warn!(
+            day = %Date(making.day), why = making.differs,
+            "the replicas would downsample a partition differently: they will fetch missing spans from each other and retry"
+        );
         (self.pause, self.differs_since) = ((2 * pause).min(PAUSES.1), None);
         let attempt = making.attempt;
         Some(KeepChange::GiveUp { attempt })
@@ -122,9 +125,14 @@ impl Leader {
 
 fn tell(change: &KeepChange) {
     match change {
-        KeepChange::Reopen => tracing::warn!("days were closed by a clock that was ahead: they take spans again"),
+        KeepChange::Reopen => {
+            tracing::warn!("partitions were made read-only by a clock that was ahead: they accept spans again")
+        }
         KeepChange::Finish { day } => {
-            tracing::info!(day = %Date(*day), "a day is thinned for good: what was not kept is deleted");
+            tracing::info!(
+                day = %Date(*day),
+                "the downsampling of a partition is final: spans that were not retained are deleted"
+            );
         }
         _ => {}
     }

@@ -34,7 +34,7 @@ pub(super) struct Ledger {
 }
 
 pub(super) fn no_cluster() -> WriteError {
-    WriteError::Unavailable("the node has no cluster yet".into())
+    WriteError::Unavailable("this node has not joined a cluster yet".into())
 }
 
 fn not_agreed(error: ProposeError) -> WriteError {
@@ -154,7 +154,7 @@ impl Ledger {
         epochs.applied(state);
         if !epochs.quiet(state.sealed, CATCH_UP).await {
             return Err(WriteError::Unavailable(
-                "spans of the day are still being written".into(),
+                "spans are still being written to the partition".into(),
             ));
         }
         let slots = (0..state.settings.slots).map(Slot);
@@ -176,7 +176,7 @@ impl Ledger {
         };
         match is_sound {
             true => Ok(()),
-            false => Err("a storage node is away, or has damaged parts".to_owned()),
+            false => Err("a storage node is down or has damaged parts".to_owned()),
         }
     }
 

@@ -104,7 +104,10 @@ impl NodeKeeper {
         };
         let spans = refill.even_out(days, slots).await?;
         if spans > 0 {
-            tracing::info!(spans, "fetched spans of closed days that only other replicas had");
+            tracing::info!(
+                spans,
+                "fetched spans of read-only partitions that only other replicas had"
+            );
         }
         Ok(())
     }
@@ -113,7 +116,10 @@ impl NodeKeeper {
     fn failure(&self, now: &Agreed) -> Option<String> {
         let differs = now.keeping.making.as_ref().and_then(|making| {
             let why = making.differs.as_ref()?;
-            Some(format!("the replicas do not agree on {}: {why}", Date(making.day)))
+            Some(format!(
+                "the replicas disagree on partition {}: {why}",
+                Date(making.day)
+            ))
         });
         differs.or_else(|| self.failure.lock().clone())
     }
@@ -124,22 +130,23 @@ impl NodeKeeper {
             let due = Some(keeping.next_day(facts.first_day))
                 .filter(|day| keeping.making.is_none() && *day < keeping.due_before(facts.today.unwrap_or(0)));
             if let (Some(day), Some(blocker)) = (due, self.ledger.trash_period().blocker) {
-                return Some(format!("{} waits: {blocker}", Date(day)));
+                return Some(format!("partition {} is waiting: {blocker}", Date(day)));
             }
             let mut days = due.into_iter().chain(lead::days_to_finish(now));
             let (day, why) = days.find_map(|day| Some((day, self.ledger.is_sound(now, day).err()?)))?;
-            Some(format!("{} waits: {why}", Date(day)))
+            Some(format!("partition {} is waiting: {why}", Date(day)))
         })
     }
 
     async fn publish(&self) {
         describe_gauge!(
             "vt_thinning_partitions_waiting",
-            "days with spans on this node that are old enough to be thinned, and are not thinned yet"
+            "Partitions on this node that are due to be downsampled"
         );
         describe_gauge!(
             "vt_thinning_failing",
-            "1 while an edition of a day cannot be made or deleted here, or the replicas do not agree on one"
+            "1 while this node cannot create or delete a full or downsampled copy of a partition, or the replicas \
+             disagree on one"
         );
         loop {
             let now = self.ledger.agreed();

@@ -250,7 +250,7 @@ async fn days_are_thinned_undone_redone_and_deleted() {
     );
 
     let late = write(&keeper.engine, TenantId(0), &[span(2, 7)]).await.unwrap_err();
-    assert!(late.to_string().contains("closed"), "{late}");
+    assert!(late.to_string().contains("read-only"), "{late}");
 
     keeper.order(KeepOrder::Undo { day: DAY }).await.unwrap();
     assert!(seen(&keeper.engine) == expected(&[DAY - 1]));

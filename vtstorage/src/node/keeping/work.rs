@@ -40,7 +40,7 @@ impl NodeKeeper {
                 pause = PAUSES.0;
                 continue;
             };
-            tracing::warn!(%why, "an edition of a day cannot be made or deleted yet; trying again");
+            tracing::warn!(%why, "cannot create or delete a full or downsampled copy of a partition; retrying");
             // Other rules are tried at once, and an order that makes room is carried out.
             let begun = Instant::now();
             while begun.elapsed() < pause && self.ledger.keeping() == before {
@@ -151,7 +151,10 @@ impl NodeKeeper {
         let spans: u64 = tallies.values().map(|tally| tally.before).sum();
         if spans > 0 {
             let kept: u64 = tallies.values().map(|tally| tally.after).sum();
-            tracing::info!(day = %Date(day), spans, kept, took = ?begun.elapsed(), "made the thinned edition of a day");
+            tracing::info!(
+                day = %Date(day), spans, kept, took = ?begun.elapsed(),
+                "created the downsampled copy of a partition"
+            );
         }
         Ok(Made {
             node: self.ledger.id(),

@@ -34,11 +34,11 @@ pub enum SnapshotError {
         seconds = PREPARED_FOR.as_secs()
     )]
     NotPrepared(SnapshotName),
-    #[error("there is a snapshot {0} already")]
+    #[error("snapshot {0} already exists")]
     Exists(SnapshotName),
     #[error("there is no snapshot {0}")]
     Unknown(SnapshotName),
-    #[error("the cluster's state changes all the time")]
+    #[error("the cluster state keeps changing")]
     Unsettled,
     #[error(transparent)]
     Storage(#[from] StorageError),
@@ -129,7 +129,7 @@ impl Snapshots {
             if version == record.version {
                 let written = record.clone();
                 blocking(move || finish(&written, &making, &path)).await?;
-                tracing::info!(%name, backup_id = record.backup_id, "made a snapshot");
+                tracing::info!(%name, backup_id = record.backup_id, "created a snapshot");
                 return Ok(record);
             }
         }
@@ -195,7 +195,7 @@ impl Drop for Unfinished {
     fn drop(&mut self) {
         if let Err(error) = remove(&self.0) {
             let path = self.0.display();
-            tracing::warn!(%error, %path, "what is left of an unfinished snapshot takes space: delete it");
+            tracing::warn!(%error, %path, "the remains of an incomplete snapshot use disk space: delete them");
         }
     }
 }

@@ -12,7 +12,7 @@ pub struct SnapshotName(String);
 
 /// A text that is no such name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a name of a snapshot has 1 to {LONGEST} letters, digits, '-' and '_', and this is none: {0:?}")]
+#[error("a snapshot name must have 1 to {LONGEST} letters, digits, '-' and '_', got {0:?}")]
 pub struct NoSnapshotName(String);
 
 impl SnapshotName {

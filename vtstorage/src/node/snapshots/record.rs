@@ -45,7 +45,7 @@ impl Record {
         match record.format {
             FORMAT => Ok(record),
             other => Err(io::Error::other(format!(
-                "the snapshot has format {other}; this program knows {FORMAT}"
+                "the snapshot has format version {other}, but this binary supports version {FORMAT}"
             ))),
         }
     }

@@ -28,17 +28,22 @@ pub enum Kind {
 /// When it cannot be read or copied, or is that of another kind of node.
 pub async fn restore(path: &Path, from: &Path, kind: Kind) -> io::Result<()> {
     if path.join(DATA).try_exists()? {
-        tracing::info!(path = %path.display(), "there is data already: nothing is restored");
+        tracing::info!(path = %path.display(), "skipping the restore: the data directory already contains data");
         return Ok(());
     }
     let (restoring, meta) = (path.join(RESTORING), path.join(META));
     // With what is half restored, the metadata may have moved already.
     if meta.try_exists()? && !restoring.try_exists()? {
-        return Err(io::Error::other(format!("{} is there, but no data", meta.display())));
+        return Err(io::Error::other(format!(
+            "cannot restore: {} exists, but there is no span data",
+            meta.display()
+        )));
     }
     let record = Record::read(from).map_err(|error| no_snapshot(from, &error))?;
     if kind == Kind::Single && record.cluster.is_some() {
-        return Err(io::Error::other("the snapshot holds a part of a cluster's spans"));
+        return Err(io::Error::other(
+            "the snapshot comes from a cluster node and contains only part of the cluster's spans",
+        ));
     }
     let source = from.to_owned();
     let target = restoring.clone();
@@ -76,7 +81,7 @@ fn no_snapshot(from: &Path, error: &io::Error) -> io::Error {
     inner.sort();
     inner.truncate(NAMED_SNAPSHOTS);
     let hint = match inner.is_empty() {
-        true => format!("a snapshot has a file {RECORD}"),
+        true => format!("a snapshot directory contains the file {RECORD}"),
         false => format!("did you mean {}?", inner.join(" or ")),
     };
     io::Error::new(
@@ -162,7 +167,7 @@ mod tests {
         assert!(!path.join("data/CURRENT").exists());
         fs::rename(path.join(DATA), path.join(META)).unwrap();
         let refused = restore(&path, &from, Kind::Member).await.unwrap_err().to_string();
-        assert!(refused.ends_with("is there, but no data"), "{refused}");
+        assert!(refused.ends_with("exists, but there is no span data"), "{refused}");
     }
 
     #[tokio::test]
@@ -176,7 +181,7 @@ mod tests {
         let expected = format!("holds no snapshot; did you mean {}?", from.display());
         assert!(above.ends_with(&expected), "{above}");
         let refused = restore(&path, &from, Kind::Single).await.unwrap_err().to_string();
-        assert!(refused.contains("a part of a cluster's spans"), "{refused}");
+        assert!(refused.contains("only part of the cluster's spans"), "{refused}");
         assert!(!path.join(DATA).exists());
     }
 }

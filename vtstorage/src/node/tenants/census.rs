@@ -51,9 +51,9 @@ impl Census {
         }
         let why = match silent {
             [] => (!is_settled).then(|| "spans are moving between nodes".to_owned()),
-            silent => Some(format!("{} did not answer", silent.join(", "))),
+            silent => Some(format!("{} did not respond", silent.join(", "))),
         };
-        let doubt = why.map(|why| format!("There may be more spans and bytes than are named here: {why}."));
+        let doubt = why.map(|why| format!("There may be more spans and bytes than shown here: {why}."));
         Self { tenants, doubt }
     }
 

@@ -34,7 +34,7 @@ impl Outcome<'_> {
             self.of_senders(),
         ];
         let is_same = self.before.policy == self.after.policy;
-        let same = is_same.then(|| format!("Tenant {} has this retention and quota already.", self.tenant));
+        let same = is_same.then(|| format!("Tenant {} already has this retention and quota.", self.tenant));
         let all: Vec<String> = same.into_iter().chain(sentences.into_iter().flatten()).collect();
         all.join(" ")
     }
@@ -43,12 +43,12 @@ impl Outcome<'_> {
         let (before, after) = (self.before.policy.retention_days, self.after.policy.retention_days);
         let named = |days: Option<u32>| match days {
             Some(days) => format!("{days}d"),
-            None => format!("{} (the general retention)", self.general_retention),
+            None => format!("{} (the default retention)", self.general_retention),
         };
         (before != after).then(|| {
             let (before, after) = (named(before), named(after));
             format!(
-                "Spans of tenant {} will be kept for {after}, not for {before}.",
+                "Spans of tenant {} will be kept for {after} instead of {before}.",
                 self.tenant
             )
         })
@@ -63,8 +63,8 @@ impl Outcome<'_> {
             return Some(format!("Tenant {tenant} will have no quota."));
         };
         let then = match after.at_limit {
-            AtLimit::Refuse => "its new spans are refused",
-            AtLimit::DropOldestDay => "its oldest days are deleted",
+            AtLimit::Refuse => "its new spans are rejected",
+            AtLimit::DropOldestDay => "its oldest partitions are deleted",
         };
         Some(format!(
             "Tenant {tenant} will have a quota, max_bytes={quota}: beyond it, {then}."
@@ -86,10 +86,10 @@ impl Outcome<'_> {
             Ordering::Less => {
                 let back = match self.within(after.max(self.before.gone_before())..before) {
                     DayStock { spans: 0, .. } => String::new(),
-                    stock => format!(" Those in the bin come back: {}.", amount(stock)),
+                    stock => format!(" Spans in the trash will be restored: {}.", amount(stock)),
                 };
                 Some(format!(
-                    "Its spans from {} on will be taken.{back} What was deleted does not come back.",
+                    "Its spans from {} on will be accepted.{back} Permanently deleted spans are not restored.",
                     Date(after)
                 ))
             }
@@ -106,10 +106,10 @@ impl Outcome<'_> {
             amount(stock)
         );
         match self.bin_period.is_zero() {
-            true => format!("{deleted} Only a backup has them then."),
+            true => format!("{deleted} After that, only a backup can restore them."),
             false => format!(
-                "{deleted} They are out of sight at once, and stay in the bin for {} unless their space is needed: until then `{}` \
-                 brings them back. Only a backup has them after that.",
+                "{deleted} They disappear from queries immediately, and stay in the trash for {} unless their disk \
+                 space is needed: until then, `{}` restores them. After that, only a backup can restore them.",
                 self.bin_period,
                 command(self.tenant, &settings(self.before.policy, self.after.policy), self.at)
             ),
@@ -132,7 +132,7 @@ impl Outcome<'_> {
         };
         (daily > 0).then(|| {
             format!(
-                "At {} a day, as lately, it will come to {}{cut}.",
+                "At the recent rate of {} per day, it will grow to {}{cut}.",
                 about(daily),
                 about(all)
             )
@@ -142,12 +142,12 @@ impl Outcome<'_> {
     fn of_senders(&self) -> Option<String> {
         let why = match self.after.policy.at_limit {
             AtLimit::Refuse => "",
-            AtLimit::DropOldestDay => ": today's alone are more than its quota",
+            AtLimit::DropOldestDay => ": today's spans alone exceed its quota",
         };
         match (self.before.verdict.is_full, self.after.verdict.is_full) {
-            (false, true) => Some(format!("Its new spans will be refused from now on{why}.")),
-            (true, true) => Some(format!("Its new spans will still be refused{why}.")),
-            (true, false) => Some("Its new spans will be taken again.".to_owned()),
+            (false, true) => Some(format!("Its new spans will be rejected from now on{why}.")),
+            (true, true) => Some(format!("Its new spans will still be rejected{why}.")),
+            (true, false) => Some("Its new spans will be accepted again.".to_owned()),
             (false, false) => None,
         }
     }
@@ -260,16 +260,17 @@ mod tests {
         let keep = |days| (Some(days), None, AtLimit::Refuse);
         assert_eq!(
             effect(&[keep(1)]),
-            "Spans of tenant 5:0 will be kept for 1d, not for 7d (the general retention). It has 8000 spans in 12.0GiB now. Its spans \
-             that started before 2026-12-19 will be deleted: 6000 spans in 9.0GiB. They are out of sight at once, and stay in the bin \
-             for 12h unless their space is needed: until then `vtctl tenants 5:0 retention=default --yes` brings them back. Only a \
-             backup has them after that."
+            "Spans of tenant 5:0 will be kept for 1d instead of 7d (the default retention). It has 8000 spans in \
+             12.0GiB now. Its spans that started before 2026-12-19 will be deleted: 6000 spans in 9.0GiB. They \
+             disappear from queries immediately, and stay in the trash for 12h unless their disk space is needed: \
+             until then, `vtctl tenants 5:0 retention=default --yes` restores them. After that, only a backup can \
+             restore them."
         );
         assert_eq!(
             effect(&[keep(1), keep(90)]),
-            "Spans of tenant 5:0 will be kept for 90d, not for 1d. It has 2000 spans in 3.0GiB now. Its spans from 2026-09-21 on will \
-             be taken. Those in the bin come back: 6000 spans in 9.0GiB. What was deleted does not come back. At 1.5GiB a day, as \
-             lately, it will come to 136.5GiB."
+            "Spans of tenant 5:0 will be kept for 90d instead of 1d. It has 2000 spans in 3.0GiB now. Its spans from \
+             2026-09-21 on will be accepted. Spans in the trash will be restored: 6000 spans in 9.0GiB. Permanently \
+             deleted spans are not restored. At the recent rate of 1.5GiB per day, it will grow to 136.5GiB."
         );
     }
 
@@ -279,19 +280,19 @@ mod tests {
         for (policies, part) in [
             (
                 vec![(None, Some(10), refuse)],
-                "now. Its new spans will be refused from now on.",
+                "now. Its new spans will be rejected from now on.",
             ),
             (
                 vec![(None, Some(10), drop)],
                 "before 2026-12-15 will be deleted: 2000 spans",
             ),
             (vec![(None, Some(10), drop)], "`vtctl tenants 5:0 max_bytes=none --yes`"),
-            (vec![(None, Some(1), drop)], "today's alone are more than its quota"),
+            (vec![(None, Some(1), drop)], "today's spans alone exceed its quota"),
             (
                 vec![(None, Some(1), drop), (None, Some(20), drop)],
-                "come back: 7000 spans",
+                "will be restored: 7000 spans",
             ),
-            (vec![(None, Some(1), refuse), (None, None, refuse)], "taken again"),
+            (vec![(None, Some(1), refuse), (None, None, refuse)], "accepted again"),
         ] {
             let effect = effect(&policies);
             assert!(effect.contains(part), "{effect}");

@@ -51,7 +51,7 @@ impl AllDays {
 /// Why nothing is known, or was changed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum KeeperError {
-    #[error("the node has no cluster yet")]
+    #[error("this node has not joined a cluster yet")]
     NoCluster,
     #[error(transparent)]
     Cluster(#[from] ProposeError),

@@ -92,6 +92,9 @@ pub(in crate::node) fn quota_warnings(listed: &ListedTenants) -> impl Iterator<I
             AtLimit::Refuse => ", shorten its retention, or set at_limit=drop_oldest_day",
             AtLimit::DropOldestDay => "",
         };
-        format!("tenant {tenant} has used up its quota (max_bytes={quota}), and its spans are refused: raise it{or} (`vtctl tenants`)")
+        format!(
+            "tenant {tenant} has used up its quota (max_bytes={quota}), and its spans are rejected: raise the \
+             quota{or} (`vtctl tenants`)"
+        )
     })
 }

@@ -62,18 +62,18 @@ struct TenantOrder {
 impl TenantOrder {
     fn tenant(&self) -> Result<TenantId, String> {
         let tenant = self.tenant.parse::<TenantId>();
-        tenant.map_err(|why| format!("tenant: {why}. Names of --tenant.config are not known here"))
+        tenant.map_err(|why| format!("tenant: {why}. Tenant names from --tenant.config are not supported here"))
     }
 
     /// The policy that it makes of the present one.
     fn policy(&self, now: TenantPolicy) -> Result<TenantPolicy, String> {
         if self.retention.is_none() && self.max_bytes.is_none() && self.at_limit.is_none() {
-            return Err("give at least one of retention, max_bytes and at_limit".to_owned());
+            return Err("specify at least one of retention, max_bytes and at_limit".to_owned());
         }
         let retention_days = self.retention.as_deref().map_or(Ok(now.retention_days), days_of)?;
         let max_bytes = self.max_bytes.as_deref().map_or(Ok(now.max_bytes), bytes_of)?;
         let at_limit = match (max_bytes, self.at_limit) {
-            (None, Some(_)) => return Err("at_limit says what happens at a quota: give max_bytes, too".to_owned()),
+            (None, Some(_)) => return Err("at_limit applies only to a quota: specify max_bytes too".to_owned()),
             // The next quota deletes nothing unless it is told to.
             (None, None) => AtLimit::default(),
             (Some(_), at_limit) => at_limit.unwrap_or(now.at_limit),
@@ -90,16 +90,17 @@ fn days_of(text: &str) -> Result<Option<u32>, String> {
     if text == "default" {
         return Ok(None);
     }
-    let bad = |why: &str| format!("retention: {why}. Give days, such as 30d, or `default` for the general retention");
+    let bad =
+        |why: &str| format!("retention: {why}. Specify days, such as 30d, or `default` for the default retention");
     // Elsewhere a bare number is months, and whoever writes one here may mean days.
     if text.trim().parse::<f64>().is_ok() {
-        return Err(bad("a number needs its unit"));
+        return Err(bad("the number has no unit"));
     }
     let period = Period::parse_months(text).map_err(|why| bad(&why.to_string()))?;
     let seconds = period.as_duration().as_secs();
     match u32::try_from(seconds / SECONDS_PER_DAY) {
         Ok(days) if days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY) => Ok(Some(days)),
-        _ => Err(bad("spans are kept for one or more whole days")),
+        _ => Err(bad("it must be one or more whole days")),
     }
 }
 
@@ -108,7 +109,7 @@ fn bytes_of(text: &str) -> Result<Option<u64>, String> {
         "none" => Ok(None),
         size => match size.parse::<ByteSize>() {
             Ok(size) => Ok(Some(size.bytes())),
-            Err(why) => Err(format!("max_bytes: {why}. `none` lifts the quota")),
+            Err(why) => Err(format!("max_bytes: {why}. `none` removes the quota")),
         },
     }
 }
@@ -152,10 +153,7 @@ fn plan(keeper: &TenantKeeper, all: &AllDays, census: &Census, order: &TenantOrd
         bin_period: keeper.trash_period(),
         at: &keeper.at,
     };
-    let copies = keeper
-        .cluster
-        .as_ref()
-        .map(|_| "Sizes are those of one copy.".to_owned());
+    let copies = keeper.cluster.as_ref().map(|_| "Sizes are per replica.".to_owned());
     let sentences = [Some(outcome.effect()), copies, census.doubt.clone()];
     let effect = sentences.into_iter().flatten().collect::<Vec<_>>().join(" ");
     Ok(Planned {
@@ -200,7 +198,7 @@ async fn carry_out(keeper: &TenantKeeper, order: &TenantOrder, trail: &Trail) ->
     for change in changes {
         keeper.change(change).await?;
     }
-    tracing::warn!("an operator has changed what a tenant keeps. {effect}");
+    tracing::warn!("an operator changed a tenant's retention or quota. {effect}");
     Ok(keeper.listing().await?)
 }
 
@@ -224,14 +222,17 @@ async fn order(
         Ok(answer) => Json(answer).into_response(),
         Err(NotCarriedOut::TooEarly) => error(
             StatusCode::CONFLICT,
-            "days of this tenant have left the bin and are being deleted, and this order would show a part of them again. Nothing \
-             was changed: give it again when that is done. The command under `bin` in `vtctl tenants` brings back what is in the bin now",
+            "partitions of this tenant have left the trash and are being deleted, and this request would make part of \
+             them visible again. Nothing was changed: retry when the deletion has finished. The command under `bin` \
+             in `vtctl tenants` restores the partitions that are still in the trash",
         ),
         Err(NotCarriedOut::Wrong(why)) => error(StatusCode::BAD_REQUEST, why),
         Err(NotCarriedOut::Failed(KeeperError::Cluster(ProposeError::Refused(why)))) => {
             error(StatusCode::BAD_REQUEST, why)
         }
-        Err(NotCarriedOut::Failed(KeeperError::Cluster(why))) => not_done(why, "`vtctl tenants` shows what holds"),
+        Err(NotCarriedOut::Failed(KeeperError::Cluster(why))) => {
+            not_done(why, "`vtctl tenants` shows the current settings")
+        }
         Err(NotCarriedOut::Failed(why)) => error(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
@@ -270,12 +271,12 @@ mod tests {
     fn what_cannot_be_meant_is_refused_with_the_reason() {
         for (fields, part) in [
             ("", "at least one"),
-            (r#","retention":"7""#, "needs its unit"),
+            (r#","retention":"7""#, "has no unit"),
             (r#","retention":"36h""#, "whole days"),
             (r#","retention":"0d""#, "whole days"),
             (r#","retention":"none""#, "`default`"),
-            (r#","max_bytes":"much""#, "`none` lifts"),
-            (r#","max_bytes":"none","at_limit":"refuse""#, "give max_bytes"),
+            (r#","max_bytes":"much""#, "`none` removes"),
+            (r#","max_bytes":"none","at_limit":"refuse""#, "specify max_bytes"),
             (r#","at_limit":"drop""#, "drop_oldest_day"),
             (r#","days":3"#, "unknown field"),
         ] {

@@ -19,25 +19,25 @@ impl TenantKeeper {
     pub async fn watch(self) {
         describe_gauge!(
             "vt_tenant_quota_used_ratio",
-            "What part of its quota of stored bytes a tenant uses. In a cluster only the leader tells"
+            "Fraction of its storage quota that a tenant uses. In a cluster, only the leader reports it"
         );
         describe_gauge!(
             "vt_tenant_quota_refusing",
-            "1 while a tenant's spans are refused because it has used up its quota of stored bytes"
+            "1 while a tenant's spans are rejected because it has used up its storage quota"
         );
         describe_gauge!(
             "vt_tenant_quota_dropping",
-            "1 while a tenant has fewer days than its retention says, because of its quota of stored bytes"
+            "1 while a tenant keeps fewer days than its retention because of its storage quota"
         );
         // The series are there before the first quota is, for dashboards and alerts.
         let mut shown = BTreeSet::from([TenantId::default()]);
         loop {
             if let Err(why) = self.hand_over().await {
-                tracing::warn!(%why, "the cluster has not taken over the retentions and quotas of this store's tenants yet");
+                tracing::warn!(%why, "the cluster has not yet imported this node's per-tenant retentions and quotas");
             }
             match self.look(&mut shown).await {
                 Ok(()) | Err(KeeperError::NoCluster) => {}
-                Err(why) => tracing::warn!(%why, "the quotas of tenants cannot be looked after now"),
+                Err(why) => tracing::warn!(%why, "cannot enforce tenant quotas at the moment"),
             }
             sleep(LOOK).await;
         }
@@ -103,11 +103,14 @@ fn tell(tenant: TenantId, before: &TenantDays, verdict: QuotaVerdict) {
     let quota = ByteSize::new(before.policy.max_bytes.unwrap_or_default());
     if verdict.first_day > before.verdict.first_day {
         let kept_from = Date(verdict.first_day);
-        tracing::warn!(%tenant, %quota, %kept_from, "a tenant has reached its quota: its oldest days go into the bin");
+        tracing::warn!(
+            %tenant, %quota, %kept_from,
+            "a tenant has reached its quota: moving its oldest partitions to the trash"
+        );
     }
     match (before.verdict.is_full, verdict.is_full) {
-        (false, true) => tracing::warn!(%tenant, %quota, "a tenant has used up its quota: its spans are refused"),
-        (true, false) => tracing::info!(%tenant, %quota, "a tenant is within its quota again: its spans are taken"),
+        (false, true) => tracing::warn!(%tenant, %quota, "a tenant has used up its quota: its spans are rejected"),
+        (true, false) => tracing::info!(%tenant, %quota, "a tenant is within its quota again: its spans are accepted"),
         _ => {}
     }
 }

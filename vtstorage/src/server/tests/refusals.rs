@@ -88,7 +88,7 @@ async fn another_protocol_is_refused_on_both_sides() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("speaks protocol 7"), "{refused}");
+    assert!(refused.message().contains("uses protocol version 7"), "{refused}");
     assert!(
         client
             .hello(common::rpc::proto::HelloRequest { protocol: 7 })

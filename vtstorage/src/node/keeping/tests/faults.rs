@@ -131,7 +131,7 @@ async fn a_full_disk_thins_no_day_and_deletes_the_whole_edition_of_another() {
     let keeper = open_in(dir.path(), full);
     keeper.order(KeepOrder::Confirm { day: DAY - 1 }).await.unwrap();
     let failed = settle(&keeper).await.unwrap_err();
-    assert!(failed.to_string().contains("free on the disk"), "{failed}");
+    assert!(failed.to_string().contains("free disk space is below"), "{failed}");
     assert_eq!(BOTH.map(|day| stored(&keeper, day)), [(false, true), (true, false)]);
     assert!(seen(&keeper.engine) == expected(&[DAY - 1]));
 }
