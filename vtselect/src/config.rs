@@ -12,12 +12,12 @@ use std::time::Duration;
 /// How queries are limited and served.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct SelectConfig {
-    /// Maximum number of traces that one search may ask for. A search with a larger limit is refused
+    /// Maximum number of traces that one search may request. A search with a larger limit is rejected
     #[arg(long = "search.maxTraces", default_value_t = 10_000)]
     pub search_max_traces: usize,
 
-    /// How many links from consumers to the producers of their messages a service graph follows. Where there are more, it follows those
-    /// of a sample of the busiest services' traces, and estimates their numbers
+    /// Maximum number of links from message consumers to producers that a service graph query follows. Above this, the query
+    /// samples the traces of the busiest services and estimates their values
     #[arg(long = "search.maxLinks", default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub search_max_links: u64,
 
@@ -26,28 +26,28 @@ pub struct SelectConfig {
     #[arg(long = "search.maxSpanNames", default_value_t = 1_000)]
     pub search_max_span_names: usize,
 
-    /// How long a query may run. After that, it is cancelled and answered with status 503
+    /// Maximum duration of a query. A query that runs longer is cancelled and fails with status 503
     #[arg(long = "search.maxQueryDuration", default_value = "30s", value_parser = Period::parse_seconds)]
     pub search_max_query_duration: Period,
 
-    /// Maximum number of queries that run at the same time. Further ones wait. Queries that take longer than 2 seconds are
-    /// counted apart, with the same maximum. 0: 32 for each CPU, but at least 512
+    /// Maximum number of concurrent queries. Further queries wait in a queue. Queries that run longer than 2 seconds are counted
+    /// separately, with the same limit. 0: 32 per CPU, but at least 512
     #[arg(long = "search.maxConcurrentRequests", default_value_t = 0)]
     pub search_max_concurrent_requests: usize,
 
-    /// How long a query may wait for its turn. After that, it is refused with status 429, or 503 by
-    /// LogsQL's and PromQL's paths
+    /// Maximum time that a query may wait in the queue. After that, it is rejected with status 429, or 503 on the LogsQL and PromQL
+    /// endpoints
     #[arg(long = "search.maxQueueDuration", default_value = "10s", value_parser = Period::parse_seconds)]
     pub search_max_queue_duration: Period,
 
     /// Maximum memory for one query. A query that needs more fails with status 422. Unless --search.maxMemory is set, one query
-    /// gets at most half of what there is for all
+    /// gets at most half of the total query memory
     #[arg(long = "search.maxMemoryPerQuery", default_value = "512MiB")]
     pub search_max_memory_per_query: ByteSize,
 
-    /// Memory that all queries may use together. When it runs short, large queries wait for the oldest of them. 0:
-    /// --search.maxMemoryPerQuery times the number of CPUs, at least 4 and at most 16 times, but no more than half of the
-    /// available memory, which is that of the machine or the limit of the container. Memory for received spans is set aside first
+    /// Maximum total memory for all queries. When it runs low, large queries wait for the oldest one. 0: --search.maxMemoryPerQuery
+    /// times the number of CPUs (at least 4, at most 16), but no more than half of the available memory (machine memory or
+    /// container limit). Memory for ingestion is reserved first
     #[arg(long = "search.maxMemory", default_value = "0")]
     pub search_max_memory: ByteSize,
 
@@ -61,44 +61,45 @@ pub struct SelectConfig {
     #[arg(long = "search.logSlowQueryDuration", default_value = "5s", value_parser = Period::parse_seconds)]
     pub search_log_slow_query_duration: Period,
 
-    /// Maximum number of traces and spans that all orders to erase may name together while they are in force. Each takes about 200
-    /// bytes of memory on every storage node. An order beyond it is refused with status 422
+    /// Maximum total number of traces and spans in all active erasure requests. Each uses about 200 bytes of memory on every
+    /// storage node. A request that exceeds the limit is rejected with status 422
     #[arg(long = "erase.maxEntries", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
     pub erase_max_entries: u32,
 
-    /// Address at which the Jaeger API is served as Jaeger serves it, /api/... over HTTP and its services over gRPC, such as
-    /// :16686. Default: none. It is always served below /select/jaeger
+    /// Additional address that serves the Jaeger API at Jaeger's own paths (/api/... over HTTP, and its gRPC services), such as
+    /// :16686. Default: none. The API is always available under /select/jaeger
     #[arg(long = "jaeger.listenAddr", default_value = "", value_name = "ADDR")]
     pub jaeger_listen_addr: ListenAddr,
 
-    /// Maximum correction of span times in the Jaeger API where the clocks of hosts disagree. 0: no correction, only a
-    /// warning in the trace
+    /// Maximum clock skew adjustment of span timestamps in the Jaeger API. 0: no adjustment, only a warning in the trace
     #[arg(long = "jaeger.maxClockSkewAdjust", default_value = "0s", value_parser = Period::parse_seconds)]
     pub jaeger_max_clock_skew_adjust: Period,
 
-    /// Forbid web pages of all other sites to call the query APIs from a browser. Without it, all sites may where
-    /// --auth.config names users, as their pages must bring credentials; elsewhere those in --http.corsOrigins
+    /// Reject all cross-origin browser requests to the query APIs. Without this flag, all origins are allowed if --auth.config
+    /// defines users, because requests then need credentials; otherwise only the origins in --http.corsOrigins are allowed
     #[arg(long = "http.disableCORS")]
     pub http_disable_cors: bool,
 
-    /// What it costs to keep a gigabyte (10⁹ bytes) on a disk for a month, such as 0.08. With it, usage is also shown as money
+    /// Monthly price of one gigabyte (10⁹ bytes) of disk storage, such as 0.08. If set, usage reports also show costs
     #[arg(long = PRICE_FLAG, value_name = "NUMBER")]
     pub usage_gigabyte_price: Option<GigabytePrice>,
 
-    /// The same in the bucket of --bucket.url, such as 0.023. With it, the days that lie there are also shown as money
+    /// Monthly price of one gigabyte in object storage (--bucket.url), such as 0.023. If set, the cost of partitions in object
+    /// storage is also shown
     #[arg(long = "usage.bucketGigabytePrice", value_name = "NUMBER")]
     pub usage_bucket_gigabyte_price: Option<GigabytePrice>,
 
-    /// About how many spans of a day `vtctl retention try` reads. Of a larger day its numbers are estimates
+    /// Approximate number of spans of a partition that `vtctl retention try` reads. For larger partitions, its results are
+    /// estimates
     #[arg(long = "retention.trialSpans", default_value = "3000000", value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1_000..))]
     pub retention_trial_spans: u64,
 
-    /// The currency of --usage.gigabytePrice, as it is shown
+    /// Currency label shown for --usage.gigabytePrice
     #[arg(long = "usage.currency", default_value = "USD", value_name = "TEXT")]
     pub usage_currency: String,
 
-    /// Do not serve the Model Context Protocol at /select/mcp and /select/tempo/api/mcp, by which AI assistants ask about spans with
-    /// the right select
+    /// Disable the Model Context Protocol (MCP) server at /select/mcp and /select/tempo/api/mcp, which lets AI assistants query
+    /// spans with the select permission
     #[arg(long = "mcp.disable")]
     pub mcp_disable: bool,
 

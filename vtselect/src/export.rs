@@ -71,7 +71,7 @@ fn range_of(params: &Params) -> Result<TimeRange, ApiError> {
     };
     match (time("start")?, time("end")?) {
         (start, end) if start < end => Ok(TimeRange::new(UnixNanos(start), UnixNanos(end - 1))),
-        _ => Err(ApiError::bad_request("end must lie after start")),
+        _ => Err(ApiError::bad_request("end must be after start")),
     }
 }
 
@@ -84,7 +84,7 @@ async fn message_of(session: &QuerySession, plan: Plan, most: usize) -> Result<V
         };
         message.extend(session.work(move |limits| encoded(&parts, limits)).await?);
         if message.len() > most {
-            let why = format!("the spans take more than {most} bytes (max_bytes): ask for a shorter time");
+            let why = format!("the export exceeds {most} bytes (max_bytes): use a shorter time range");
             return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
         }
     }

@@ -45,7 +45,10 @@ pub(super) async fn spans(State(api): Api, request: Request) -> Result<impl Into
     Trail::of(request.extensions()).changes_nothing();
     let visitor = request.extensions().get::<Visitor>();
     if visitor.is_some_and(|visitor| !visitor.may(Right::Select)) {
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "the user has no right to select"));
+        return Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            "the user has no permission to select",
+        ));
     }
     let (asker, wanted, _) = request::read(request, &[]).await?;
     let named = Arc::new(api.matching(&asker, &wanted).await?);
@@ -58,7 +61,9 @@ pub(super) async fn order(State(api): Api, request: Request) -> Result<Json<Reco
     let (asker, wanted, params) = request::read(request, &OF_ORDER).await?;
     let count = params.get("count").and_then(|count| count.parse::<usize>().ok());
     let count = count.filter(|count| *count > 0).ok_or_else(|| {
-        ApiError::bad_request("count must be the number that POST /select/erase/count has answered, and more than 0")
+        ApiError::bad_request(
+            "count must be greater than 0 and equal to the count returned by POST /select/erase/count",
+        )
     })?;
     let (selection, list) = api.counted(&asker, &wanted).await?;
     let conflict = |why: String| {
@@ -69,12 +74,14 @@ pub(super) async fn order(State(api): Api, request: Request) -> Result<Json<Reco
     };
     if list.entries != count {
         return conflict(format!(
-            "the count is {} now, not {count}. Count again; where more keep coming, set an end",
+            "the count is now {}, not {count}. Count again; if matching spans are still arriving, set an end time",
             list.entries
         ));
     }
     if params.get("list").is_some_and(|counted| counted != list.sha256) {
-        return conflict("the filter finds as many, but others than were counted. Count again".to_owned());
+        return conflict(
+            "the count is the same, but the filter now matches different traces or spans. Count again".to_owned(),
+        );
     }
     api.give(&asker, &selection, list, (wanted.reason, wanted.filter_sha256))
         .await
@@ -89,7 +96,11 @@ pub(super) async fn again(State(api): Api, request: Request) -> Result<Json<Reco
     let named = named.map_err(|error| ApiError::internal(error.to_string()))?;
     let named = Arc::new(named.map_err(|error| ApiError::bad_request(error.to_string()))?);
     if named.tenant() != asker.tenant {
-        let why = format!("the list is of tenant {}, not of {}", named.tenant(), asker.tenant);
+        let why = format!(
+            "the list belongs to tenant {}, not to tenant {}",
+            named.tenant(),
+            asker.tenant
+        );
         return Err(ApiError::bad_request(why));
     }
     if named.is_empty() {
@@ -122,8 +133,8 @@ impl EraseApi {
         let held: u64 = in_force.map(|erasure| erasure.order.entries).sum();
         if held + list.entries as u64 > self.max_entries as u64 {
             let why = format!(
-                "orders in force name {held} traces and spans, and all together may name {} (--erase.maxEntries): withdraw some \
-                 that are done",
+                "active erasure requests already list {held} traces and spans, and the total limit is {} (--erase.maxEntries): withdraw \
+                 some completed requests",
                 self.max_entries
             );
             return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
@@ -147,8 +158,10 @@ impl EraseApi {
         stores.order(&order, &list.text).await?;
         let stores = self.erasers.look().await?;
         let given = stores.erasures().iter().find(|erasure| erasure.order.id == order.id);
-        let given = given.ok_or_else(|| unavailable("it is ordered, and no storage node tells its number yet"))?;
-        log(given, asker, "an erasure was ordered");
+        let given = given.ok_or_else(|| {
+            unavailable("the erasure request was submitted, but no storage node has reported its id yet")
+        })?;
+        log(given, asker, "erasure request submitted");
         Ok(Json(Record::new(given, &stores)))
     }
 }
@@ -216,7 +229,7 @@ pub(super) async fn list(
     let erasure = stores.numbered(asker.tenant, &number)?;
     if !erasure.is_in_force() {
         return Err(ApiError::not_found(
-            "the order is in force no more, and its list is deleted",
+            "the erasure request is no longer active, and its list has been deleted",
         ));
     }
     let text = stores.list(erasure.order.id).await?;
@@ -233,7 +246,7 @@ pub(super) async fn withdraw(
     let erasure = stores.numbered(asker.tenant, &number)?;
     if let Some(away) = stores.0.iter().find(|node| node.report().is_none()) {
         let why = format!(
-            "{} is away, and would go on dropping the spans: start or remove it",
+            "{} is down and would keep dropping the spans: start the node or remove it",
             away.name
         );
         return Err(ApiError::new(StatusCode::CONFLICT, why));
@@ -241,7 +254,7 @@ pub(super) async fn withdraw(
     let (id, deadline) = (erasure.order.id, Instant::now() + OPENING);
     note(&asker.trail, &erasure.order);
     stores.withdraw(id).await?;
-    log(erasure, &asker, "an erasure was withdrawn");
+    log(erasure, &asker, "erasure request withdrawn");
     loop {
         let stores = api.erasers.look().await?;
         let is_closed = |node: &&Node| node.report().is_none_or(|report| report.progress.contains_key(&id));
@@ -249,7 +262,7 @@ pub(super) async fn withdraw(
             None => return Ok(Json(Record::new(stores.numbered(asker.tenant, &number)?, &stores))),
             Some(node) if Instant::now() >= deadline => {
                 let why = format!(
-                    "it is withdrawn, but {} still drops the spans: ask again before you send them",
+                    "the erasure request is withdrawn, but {} still drops the spans: repeat this request before you resend them",
                     node.name
                 );
                 return Err(unavailable(why));

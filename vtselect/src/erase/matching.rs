@@ -45,7 +45,7 @@ impl EraseApi {
         };
         if list.len() > self.max_entries {
             let why = format!(
-                "the filter matches more than {} (--erase.maxEntries): erase whole traces, or a shorter time",
+                "the filter matches more than {} (--erase.maxEntries): erase whole traces, or use a shorter time range",
                 self.max_entries
             );
             return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
@@ -124,7 +124,7 @@ fn during(range: TimeRange) -> String {
 
 fn add_rows(list: &mut ErasureList, rows: &Rows, range: TimeRange) -> Result<(), ExecError> {
     for row in 0..rows.len() {
-        let lacking = || QueryError::Storage("a span lacks a value that every span has".to_owned());
+        let lacking = || QueryError::Storage("a span is missing a required field".to_owned());
         let (trace, start, span) = row_of(rows, row).ok_or_else(lacking)?;
         if range.contains(start) {
             list.add(trace, span);

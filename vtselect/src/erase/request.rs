@@ -54,7 +54,7 @@ pub(super) struct EraseRequest {
 impl Asker {
     pub(super) fn of(head: &Parts) -> Result<Self, ApiError> {
         if head.uri.query().is_some_and(|query| !query.is_empty()) {
-            let why = "parameters stand in the body, not in the address: addresses end up in logs";
+            let why = "send parameters in the request body, not in the URL: URLs end up in logs";
             return Err(ApiError::bad_request(why));
         }
         Ok(Self {
@@ -70,7 +70,7 @@ pub(super) async fn read(request: Request, more: &[&str]) -> Result<(Asker, Eras
     let (head, body) = request.into_parts();
     let asker = Asker::of(&head)?;
     let body = read_body(body, MAX_FORM, "form").await?;
-    let form = std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the form is not UTF-8"))?;
+    let form = std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the form is not valid UTF-8"))?;
     let params = checked(form, more).map_err(ApiError::bad_request)?;
     let wanted = EraseRequest::of(&params).map_err(ApiError::bad_request)?;
     Ok((asker, wanted, params))
@@ -81,7 +81,10 @@ fn checked(form: &str, more: &[&str]) -> Result<Params, String> {
     let mut names = url::form_urlencoded::parse(form.as_bytes()).map(|(name, _)| name);
     if let Some(name) = names.find(|name| !known.contains(&name.as_ref())) {
         let name: String = name.chars().take(40).collect();
-        return Err(format!("unknown parameter {name:?}; there are: {}", known.join(", ")));
+        return Err(format!(
+            "unknown parameter {name:?}; valid parameters: {}",
+            known.join(", ")
+        ));
     }
     match known.iter().find(|name| params.all(name).count() > 1) {
         Some(name) => Err(format!("{name} is given more than once")),
@@ -95,17 +98,17 @@ impl EraseRequest {
             (Some(text), None, None) => (Filter::TraceQl(text.to_owned()), text),
             (None, Some(text), None) => (Filter::LogsQl(text.to_owned()), text),
             (None, None, Some(text)) => (Filter::Ids(ids(text)?), text),
-            _ => return Err("give one of q (TraceQL), query (LogsQL) and trace_id".to_owned()),
+            _ => return Err("specify exactly one of q (TraceQL), query (LogsQL) and trace_id".to_owned()),
         };
         let start = time(params, "start")?.unwrap_or(TimeRange::ALL.start);
         let range = TimeRange::new(start, time(params, "end")?.unwrap_or(TimeRange::ALL.end));
         if range.is_empty() {
-            return Err("end lies before start".to_owned());
+            return Err("end is before start".to_owned());
         }
         let target = target(params)?;
         check(&target)?;
         if matches!(filter, Filter::Ids(_)) && (target != Target::Traces || range != TimeRange::ALL) {
-            return Err("trace_id names whole traces: it goes with what=traces, and without start and end".to_owned());
+            return Err("trace_id selects whole traces: use it with what=traces, and without start and end".to_owned());
         }
         Ok(Self {
             filter,
@@ -135,13 +138,13 @@ fn time(params: &Params, name: &str) -> Result<Option<UnixNanos>, String> {
             .and_then(|nanos| u64::try_from(nanos).ok())
             .map(UnixNanos)
     };
-    let why = || format!("{name} must be seconds since 1970, or a time such as 2026-12-20T08:00:00Z");
+    let why = || format!("{name} must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z");
     seconds.or_else(written).map(Some).ok_or_else(why)
 }
 
 fn reason(params: &Params) -> Result<String, String> {
     match params.get("reason").unwrap_or_default() {
-        text if text.len() > MAX_TEXT => Err(format!("reason has at most {MAX_TEXT} bytes")),
+        text if text.len() > MAX_TEXT => Err(format!("reason must be at most {MAX_TEXT} bytes")),
         text => Ok(text.to_owned()),
     }
 }
@@ -150,8 +153,8 @@ fn target(params: &Params) -> Result<Target, String> {
     match (params.get("what"), params.get("key"), params.get("level")) {
         (Some("traces"), None, None) => Ok(Target::Traces),
         (Some("spans"), None, None) => Ok(Target::Spans),
-        (Some("traces" | "spans"), ..) => Err("key and level go with what=attribute only".to_owned()),
-        (Some("attribute"), None, _) => Err("what=attribute needs the attribute's key".to_owned()),
+        (Some("traces" | "spans"), ..) => Err("key and level are only valid with what=attribute".to_owned()),
+        (Some("attribute"), None, _) => Err("what=attribute requires the key parameter".to_owned()),
         (Some("attribute"), Some(key), level) => Ok(Target::Attribute {
             level: holder(level)?,
             key: key.to_owned(),
@@ -163,12 +166,13 @@ fn target(params: &Params) -> Result<Target, String> {
 /// Whether an order may be about this.
 pub(super) fn check(target: &Target) -> Result<(), String> {
     match target {
-        Target::Attribute { key, .. } if key.len() > MAX_TEXT => Err(format!("key has at most {MAX_TEXT} bytes")),
+        Target::Attribute { key, .. } if key.len() > MAX_TEXT => Err(format!("key must be at most {MAX_TEXT} bytes")),
         Target::Attribute { level, key } if *level == Holder::Resource && key == SERVICE_NAME => {
-            Err("spans are found by their service.name, and cannot be without it: erase the spans".to_owned())
+            Err("service.name cannot be erased, because spans are looked up by it: erase the spans instead".to_owned())
         }
         Target::Attribute { level, key } if *level == Holder::Span && key == STANDS_FOR => Err(format!(
-            "{STANDS_FOR} says for how many spans one counts: without it, the numbers of thinned days would be wrong"
+            "{STANDS_FOR} cannot be erased: it holds the sampling weight of a span, and counts for downsampled partitions would be \
+             wrong without it"
         )),
         _ => Ok(()),
     }
@@ -198,9 +202,12 @@ mod tests {
             ("q={}", "what must be"),
             ("what=traces&q={}&strat=5", "\"strat\""),
             ("what=traces&q={}&end=5&end=6", "end is given more"),
-            ("what=traces&q={}&end=1700000000000", "end must be seconds"),
+            (
+                "what=traces&q={}&end=1700000000000",
+                "end must be a Unix timestamp in seconds",
+            ),
             ("what=traces&q={}&start=6&end=5", "before start"),
-            ("what=spans&q={}&key=password", "what=attribute only"),
+            ("what=spans&q={}&key=password", "only valid with what=attribute"),
             ("what=attribute&q={}", "key"),
             ("what=attribute&q={}&key=a&level=trace", "level must be"),
             ("what=attribute&q={}&key=service.name&level=resource", "erase the spans"),

@@ -100,7 +100,7 @@ impl Selection {
             if let Some(otlp) = &mut self.otlp {
                 let more = protobuf(by_origin(&spans));
                 // With the JSON that is made of it.
-                limits.reserve(more.len() * 4, "saving what is to be erased")?;
+                limits.reserve(more.len() * 4, "exporting the spans to be erased")?;
                 otlp.extend(more);
             }
         }

@@ -47,7 +47,7 @@ pub(super) fn unavailable(why: impl Into<String>) -> ApiError {
 type Member = (NodeId, String, Option<Arc<dyn Eraser>>);
 
 async fn within<T>(time: Duration, call: impl Future<Output = Result<T, WriteError>>) -> Result<T, WriteError> {
-    let silent = |_| Err(WriteError::Unavailable(format!("no answer within {time:?}")));
+    let silent = |_| Err(WriteError::Unavailable(format!("no response within {time:?}")));
     timeout(time, call).await.unwrap_or_else(silent)
 }
 
@@ -69,7 +69,7 @@ impl Erasers {
         let ask = |(id, name, eraser): (_, _, Option<Arc<dyn Eraser>>)| async move {
             let there = match eraser {
                 Some(eraser) => within(REPORT, eraser.report()).await.map(|report| (eraser, report)),
-                None => Err(WriteError::Unavailable("its address is not known".to_owned())),
+                None => Err(WriteError::Unavailable("the node's address is unknown".to_owned())),
             };
             (id, name, there)
         };
@@ -86,7 +86,7 @@ impl Erasers {
         match (reasons.len() < nodes.len(), reasons.first()) {
             (true, _) => Ok(Stores(nodes)),
             (false, Some(why)) => Err(unavailable(why)),
-            (false, None) => Err(unavailable("no storage node is known yet")),
+            (false, None) => Err(unavailable("no storage node has been discovered yet")),
         }
     }
 }
@@ -107,7 +107,7 @@ impl Stores {
     pub(super) fn numbered(&self, tenant: TenantId, number: &str) -> Result<&Erasure, ApiError> {
         let is_it = |of: &&Erasure| Ok(of.number) == number.parse() && of.order.tenant == tenant;
         let found = self.erasures().iter().find(is_it);
-        found.ok_or_else(|| ApiError::not_found(format!("tenant {tenant} has no order with this number")))
+        found.ok_or_else(|| ApiError::not_found(format!("tenant {tenant} has no erasure request with this id")))
     }
 
     /// Gives the list to all that are there, and then the order to one. Those that lack the list later ask the others for it: so
@@ -127,7 +127,7 @@ impl Stores {
         if keepers.len() * 2 <= self.0.len() {
             let (some, all) = (keepers.len(), self.0.len());
             return Err(unavailable(format!(
-                "nothing was ordered: only {some} of {all} storage nodes took the list{reasons}"
+                "the erasure request was not submitted: only {some} of {all} storage nodes accepted the list{reasons}"
             )));
         }
         by_any(keepers, |node| async move { node.order(order.clone()).await }).await

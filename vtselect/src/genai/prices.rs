@@ -25,8 +25,8 @@ const HIGHEST_PRICE: f64 = 1e9;
 /// The flag for prices.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct PricesConfig {
-    /// TOML file with the prices of language models, by which the cost of their calls is computed. It is read again when it changes.
-    /// Default: none, and only calls that state their cost have one
+    /// TOML file with LLM prices, used to compute the cost of model calls. The file is reloaded when it changes. Default: none, so
+    /// only calls that report their own cost have one
     #[arg(long = "prices.config", value_name = "FILE")]
     pub prices_config: Option<PathBuf>,
 }
@@ -46,7 +46,7 @@ impl PricesConfig {
 
 fn read(path: &Path) -> io::Result<Prices> {
     let bad = |kind, reason: &dyn std::fmt::Display| {
-        io::Error::new(kind, format!("bad --prices.config {}: {reason}", path.display()))
+        io::Error::new(kind, format!("invalid --prices.config {}: {reason}", path.display()))
     };
     let text = text::read(path).map_err(|error| bad(error.kind(), &error))?;
     Prices::parse(&text).map_err(|reason| bad(io::ErrorKind::InvalidData, &reason))
@@ -147,7 +147,7 @@ impl Prices {
 /// day. So `big*` does not price `big-mini` only because it stands above `big-mini*`.
 fn in_order(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, String> {
     if models.len() > MOST_ENTRIES {
-        return Err(format!("{} entries; {MOST_ENTRIES} are allowed", models.len()));
+        return Err(format!("{} entries exceed the limit of {MOST_ENTRIES}", models.len()));
     }
     let (mut ordered, mut seen) = (Vec::with_capacity(models.len()), BTreeSet::new());
     for (number, model) in (1..).zip(models) {
@@ -155,7 +155,7 @@ fn in_order(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, S
         model.check().map_err(|reason| of(&reason))?;
         let from = model.first_day().map_err(|reason| of(&reason))?;
         if !seen.insert((&model.pattern, from)) {
-            return Err(of("an entry above has the same match and from"));
+            return Err(of("an earlier entry has the same match and from"));
         }
         ordered.push((model, from));
     }
@@ -170,10 +170,10 @@ impl ModelPrice {
     fn check(&self) -> Result<(), String> {
         let pattern = &self.pattern;
         if pattern.is_empty() || pattern.trim() != pattern {
-            return Err("match must not be empty, nor begin or end with a space".to_owned());
+            return Err("match must not be empty, and must not begin or end with a space".to_owned());
         }
         if pattern.contains(['^', '$', '|', '\\', '?']) || pattern.contains(".*") {
-            return Err("match is a name in which * stands for anything, not a regular expression".to_owned());
+            return Err("match is a name with * wildcards, not a regular expression".to_owned());
         }
         let prices = [
             ("input", Some(self.input)),
@@ -196,7 +196,7 @@ impl ModelPrice {
             None => return Ok(None),
             Some(toml::Value::String(day)) => day.clone(),
             Some(toml::Value::Datetime(day)) => day.to_string(),
-            Some(other) => return Err(format!("from: expected a day, got {}", other.type_str())),
+            Some(other) => return Err(format!("from: expected a date, got {}", other.type_str())),
         };
         day.parse().map(Some).map_err(|error| format!("from: {error}"))
     }

@@ -248,11 +248,11 @@ fn mistakes_in_prices_are_named() {
         ("model = [{ match = '', input = 1 }]", "empty"),
         (
             "model = [{ match = 'm', input = 1, from = '1.10.2026' }]",
-            "from: expected a day",
+            "from: expected a date",
         ),
         (
             "model = [{ match = 'm', input = 1 }, { match = 'm', input = 2 }]",
-            "2 (match = \"m\"): an entry above",
+            "2 (match = \"m\"): an earlier entry",
         ),
     ] {
         let error = Prices::parse(text).unwrap_err();
@@ -262,7 +262,11 @@ fn mistakes_in_prices_are_named() {
 
 #[test]
 fn the_manual_has_each_field_and_each_key() {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/query/llm-observability.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/query/llm-observability.md"
+    ))
+    .unwrap();
     for (place, field) in Field::ALL.into_iter().enumerate() {
         assert_eq!(field as usize, place);
         assert!(manual.contains(&format!("`{}`", field.name())), "{field:?}");

@@ -25,7 +25,7 @@ pub async fn count_bodies(State(memory): State<Arc<SharedMemory>>, request: Requ
     let counted = held.clone();
     let count = move |part: Result<Bytes, axum::Error>| {
         let part = part?;
-        counted.reserve(part.len(), "reading the body of a request")?;
+        counted.reserve(part.len(), "reading the request body")?;
         Ok::<_, BoxError>(part)
     };
     let request = request.map(|body| Body::from_stream(body.into_data_stream().map(count)));

@@ -11,7 +11,7 @@ use std::cell::RefCell;
 const HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
 
 /// What people are told where an answer has room for words.
-pub const ESTIMATED: &str = "some of these days are thinned: numbers are estimated from the traces that were kept";
+pub const ESTIMATED: &str = "the time range includes downsampled data: numbers are estimated from the retained traces";
 
 tokio::task_local! {
     /// Of the queries that the request has begun.

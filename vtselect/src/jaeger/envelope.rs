@@ -156,7 +156,7 @@ impl ApiError {
         match id.0.starts_with(&[0; 8]) {
             true => Self::new(
                 StatusCode::NOT_FOUND,
-                "trace not found: most ids have 32 digits, and this one has 16 at most; is it whole?",
+                "trace not found: most ids have 32 digits, but this one has at most 16; check that it is not truncated",
             ),
             false => Self::trace_not_found(),
         }

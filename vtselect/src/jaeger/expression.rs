@@ -36,8 +36,8 @@ fn condition(call: &Call, depth: usize) -> Result<Filter, String> {
     let terms = terms.ok_or_else(|| format!("an argument of {op} is empty"))?;
     let inner = |term: &&Term| match term {
         Term::Call(call) if depth < MOST_DEPTH => condition(call, depth + 1),
-        Term::Call(_) => Err(format!("conditions are nested more than {MOST_DEPTH} deep")),
-        _ => Err(format!("{op} takes conditions")),
+        Term::Call(_) => Err(format!("conditions are nested more than {MOST_DEPTH} levels deep")),
+        _ => Err(format!("the arguments of {op} must be conditions")),
     };
     match (op, terms.as_slice(), comparison(op)) {
         ("and", [_, _, ..], _) => terms
@@ -55,7 +55,7 @@ fn condition(call: &Call, depth: usize) -> Result<Filter, String> {
         (_, [Term::Scalar(value), of], Some(how)) => compare(of, how.mirrored(), value),
         (_, [of, Term::Scalar(value)], Some(how)) => compare(of, how, value),
         (_, [left, right], Some(how)) => compare_two(&Subject::of(left)?, how, &Subject::of(right)?),
-        _ if OPERATORS.contains(&op) => Err(format!("{op} does not take these arguments")),
+        _ if OPERATORS.contains(&op) => Err(format!("invalid arguments for {op}")),
         _ => Err(format!("operator {op:?} is not supported")),
     }
 }
@@ -94,7 +94,7 @@ fn compare_two(left: &Subject, how: Comparison, right: &Subject) -> Result<Filte
     let is_word = |kind: &ValueType| matches!(kind, ValueType::SpanKind | ValueType::Status);
     let with_attribute = kinds.contains(&ValueType::Attribute) && !kinds.iter().any(is_word);
     if left.kind != right.kind && !with_attribute && !kinds.iter().all(is_text) {
-        return Err("values of different kinds are compared".to_owned());
+        return Err("cannot compare values of different types".to_owned());
     }
     Ok(match how {
         Comparison::NotEqual => {
@@ -182,7 +182,7 @@ impl Subject {
     fn is_ordered(&self, how: Comparison, with: &Scalar) -> Result<Filter, String> {
         let value = match (self.kind, with.r#type.as_str()) {
             (ValueType::SpanKind | ValueType::Status, _) | (_, "bool") => {
-                return Err("these values have no order".to_owned());
+                return Err("these values do not support ordering comparisons".to_owned());
             }
             // The text of a number is compared with numbers.
             (ValueType::Attribute, "") => {
@@ -202,7 +202,7 @@ impl Subject {
         let pattern = TextMatch::Regex(pattern.into());
         let compiled = pattern.compile().map_err(|error| error.to_string())?;
         let words: &[&str] = match self.kind {
-            ValueType::Duration | ValueType::Time => return Err("times have no text".to_owned()),
+            ValueType::Duration | ValueType::Time => return Err("timestamps cannot be matched as strings".to_owned()),
             ValueType::SpanKind => &KINDS,
             ValueType::Status => &STATUSES,
             _ => return Ok(self.any(&Predicate::Text(pattern))),
@@ -234,7 +234,7 @@ impl Subject {
         value.ok_or_else(|| {
             let shown: String = text.chars().take(80).collect();
             let what = if declared.is_empty() { "value" } else { declared };
-            format!("{:?} does not compare with the {what} {shown:?}", self.kind)
+            format!("cannot compare {:?} with the {what} {shown:?}", self.kind)
         })
     }
 }
@@ -256,7 +256,7 @@ fn attribute(key: &str, level: &str) -> Result<Vec<Column>, String> {
         "scope" => vec![Column::scope(key)],
         "event" => vec![Column::event(key)],
         "link" => vec![Column::link(key)],
-        _ => return Err(format!("there is no level {level:?}")),
+        _ => return Err(format!("unknown level {level:?}")),
     })
 }
 
@@ -445,30 +445,33 @@ mod tests {
         }
         let duration = |value| call("gt", &[field("span.duration"), scalar(value)]);
         for (filter, message) in [
+            (duration("banana"), "cannot compare Duration with the value \"banana\""),
             (
-                duration("banana"),
-                "Duration does not compare with the value \"banana\"",
+                call("gt", &[field("span.kind"), scalar("server")]),
+                "do not support ordering",
             ),
-            (call("gt", &[field("span.kind"), scalar("server")]), "no order"),
             (
                 call("eq", &[field("span.kind"), scalar("waiter")]),
-                "SpanKind does not compare",
+                "cannot compare SpanKind",
             ),
             (
                 call("eq", &[field("span.color"), scalar("red")]),
                 "field \"color\" of level \"span\"",
             ),
             (call("eq", &[attr("", ""), scalar("a")]), "no key"),
-            (call("eq", &[attr("galaxy", "a"), scalar("a")]), "no level \"galaxy\""),
+            (
+                call("eq", &[attr("galaxy", "a"), scalar("a")]),
+                "unknown level \"galaxy\"",
+            ),
             (
                 call("eq", &[scalar("a"), scalar("a")]),
                 "an attribute or a field is missing",
             ),
+            (call("and", &nested(&[&duration("1s")])), "invalid arguments for and"),
             (
-                call("and", &nested(&[&duration("1s")])),
-                "and does not take these arguments",
+                call("and", &[scalar("a"), scalar("a")]),
+                "the arguments of and must be conditions",
             ),
-            (call("and", &[scalar("a"), scalar("a")]), "and takes conditions"),
             (call("and", &[json!(null), scalar("a")]), "an argument of and is empty"),
             (
                 call("some", &[json!({"nested": {"level": "event"}})]),
@@ -476,9 +479,9 @@ mod tests {
             ),
             (
                 call("regex", &[field("span.name"), scalar("(")]),
-                "bad regular expression",
+                "invalid regular expression",
             ),
-            (deep, "more than 20 deep"),
+            (deep, "more than 20 levels deep"),
         ] {
             let error = read(filter.clone()).unwrap_err();
             assert!(error.contains(message), "{filter}: {error}");

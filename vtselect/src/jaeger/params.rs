@@ -16,7 +16,7 @@ pub(crate) fn integer(params: &Params, name: &str) -> Result<Option<i64>, ApiErr
     let Some(text) = params.get(name) else { return Ok(None) };
     match text.trim().parse() {
         Ok(number) => Ok(Some(number)),
-        Err(_) => Err(unreadable(name, format_args!("expected a whole number, got {text:?}"))),
+        Err(_) => Err(unreadable(name, format_args!("expected an integer, got {text:?}"))),
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn time(params: &Params, name: &str, unit: &str) -> Result<Option<u64
     match UNITS.iter().find(|(_, parts)| YEARS.contains(&(number / parts))) {
         Some((meant, _)) if *meant != unit => Err(unreadable(
             name,
-            format_args!("expected {unit} since 1970, got {number}, which seems to be in {meant}"),
+            format_args!("expected a Unix timestamp in {unit}, got {number}, which seems to be in {meant}"),
         )),
         _ => Ok(Some(number)),
     }

@@ -62,7 +62,7 @@ impl Conditions<'_> {
             None => self.filter(),
             Some(filter) if is_any && self.tags.is_empty() => expression::filter(filter),
             Some(_) => Err(ApiError::bad_request(
-                "a filter takes the place of service, operation, durations and attributes: only one of both is possible",
+                "a filter cannot be combined with service, operation, durations or attributes: use one or the other",
             )),
         }
     }
@@ -295,11 +295,11 @@ mod tests {
         for (query, message) in [
             (
                 "start=x",
-                "unable to parse param 'start': expected a whole number, got \"x\"",
+                "unable to parse param 'start': expected an integer, got \"x\"",
             ),
             (
                 "start=1766245680",
-                "'start': expected microseconds since 1970, got 1766245680, which seems to be in seconds",
+                "'start': expected a Unix timestamp in microseconds, got 1766245680, which seems to be in seconds",
             ),
             ("end=1766245680000", "which seems to be in milliseconds"),
             ("end=1766245680000000000", "which seems to be in nanoseconds"),
@@ -321,7 +321,7 @@ mod tests {
             ("traceID=", "cannot parse traceID param"),
             ("raw=maybe", "unable to parse param 'raw'"),
             ("start=20&end=10", "start time must be before end time"),
-            ("tag=a:~(", "bad regular expression"),
+            ("tag=a:~(", "invalid regular expression"),
         ] {
             let error = read(query).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");

@@ -58,7 +58,11 @@ fn errors_say_what_was_expected_where() {
             37,
             "expected values or a query that ends with a 'fields'",
         ),
-        ("a | sort by (b) limit 5 limit 6", 24, "this was already given"),
+        (
+            "a | sort by (b) limit 5 limit 6",
+            24,
+            "this clause is given more than once",
+        ),
         ("a:~\"b(\"", 3, "invalid regular expression 'b(': unclosed group"),
         ("_time:[5m, 2023-13-01]", 11, "expected a time, found '2023-13-01'"),
         (
@@ -68,7 +72,7 @@ fn errors_say_what_was_expected_where() {
         ),
         ("a | stats count() by (b)", 21, "write stats by (...) count()"),
         ("a | count() n by (b)", 14, "write stats by (...) count()"),
-        ("a \"b", 2, "found a string that is not closed"),
+        ("a \"b", 2, "found an unterminated string"),
         ("options(foo=1) a", 8, "unknown option 'foo'"),
         ("foo(bar)", 3, "expected whitespace between a word and '('"),
         (

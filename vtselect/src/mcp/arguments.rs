@@ -81,7 +81,7 @@ impl Arguments {
     }
 
     pub(super) fn time(&self, name: &str, now: UnixNanos) -> Result<Option<UnixNanos>, Refusal> {
-        let expected = "now, a time before now such as -15m, or one such as 2026-01-02T15:04:05Z";
+        let expected = "now, a relative time such as -15m, or a timestamp such as 2026-01-02T15:04:05Z";
         self.read(name, |text| moment(text, now), expected)
     }
 
@@ -164,11 +164,11 @@ fn typed(takes: Takes, value: &Value) -> Option<Value> {
 
 fn mistyped(parameter: &Parameter, value: &Value) -> Refusal {
     let expected = match parameter.takes {
-        Takes::Text => format!("a text of at most {MAX_TEXT_BYTES} bytes"),
+        Takes::Text => format!("a string of at most {MAX_TEXT_BYTES} bytes"),
         Takes::Flag => "true or false".to_owned(),
-        Takes::Number(least, most) => format!("a whole number from {least} to {most}"),
+        Takes::Number(least, most) => format!("an integer from {least} to {most}"),
         Takes::Choice(words) => format!("one of {}", words.join(", ")),
-        Takes::Texts(most) => format!("a list of 1 to {most} texts"),
+        Takes::Texts(most) => format!("a list of 1 to {most} strings"),
     };
     let found = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let found = quoted(&found, NAME_BYTES);
@@ -178,7 +178,7 @@ fn mistyped(parameter: &Parameter, value: &Value) -> Refusal {
 fn unknown(tool: &Tool, name: &str, given: &Map<String, Value>) -> Refusal {
     let known: Vec<&str> = tool.parameters.iter().map(|parameter| parameter.name).collect();
     let (name, all) = (quoted(name, NAME_BYTES), known.join(", "));
-    let refusal = Refusal::new(format!("{} has no argument {name}. It has {all}.", tool.name));
+    let refusal = Refusal::new(format!("{} has no argument {name}. Valid arguments: {all}.", tool.name));
     let meant = |name: &str| {
         let synonyms = SYNONYMS.iter().filter(|(theirs, _)| theirs.contains(&name));
         let mut names = std::iter::once(name).chain(synonyms.flat_map(|(_, ours)| ours.iter().copied()));

@@ -19,8 +19,8 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
-const ESTIMATED: &str = "ESTIMATED: some of these days are thinned. Counts, rates and quantiles are estimated from the traces that \
-                         were kept, and most ordinary traces are gone.";
+const ESTIMATED: &str = "ESTIMATED: the time range includes downsampled data. Counts, rates and quantiles are \
+     estimated from the retained traces, and most ordinary traces have been deleted.";
 
 pub(super) struct Asker {
     pub(super) by: Caller,
@@ -63,7 +63,7 @@ pub(super) async fn run(runner: &QueryRunner, asker: Asker, tool: &'static Tool,
     }
     if let Some(warning) = session.partial().warning() {
         let (Ok(report) | Err(Refusal(report))) = &mut outcome;
-        report.warn(&format!("PARTIAL ANSWER: {warning}."));
+        report.warn(&format!("PARTIAL RESULT: {warning}."));
     }
     outcome
 }

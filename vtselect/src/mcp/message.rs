@@ -51,10 +51,11 @@ impl Message {
     /// `None` for a notification: none of them means anything to a server without state.
     pub(super) fn read(body: &[u8], headers: &HeaderMap) -> Result<Option<Self>, ProtocolError> {
         let invalid = |message| ProtocolError::new(StatusCode::BAD_REQUEST, INVALID_REQUEST, message);
-        let no_json = |error| ProtocolError::new(StatusCode::BAD_REQUEST, PARSE_ERROR, format!("no JSON: {error}"));
+        let no_json =
+            |error| ProtocolError::new(StatusCode::BAD_REQUEST, PARSE_ERROR, format!("invalid JSON: {error}"));
         let Value::Object(mut fields) = serde_json::from_slice(body).map_err(no_json)? else {
             return Err(invalid(
-                "expected one message of JSON-RPC as an object; batches are not taken",
+                "expected a single JSON-RPC message object; batches are not supported",
             ));
         };
         let (Some(Value::String(method)), Some("2.0")) =
@@ -65,7 +66,7 @@ impl Message {
         let id = match fields.remove("id") {
             None => return Ok(None),
             Some(id @ (Value::String(_) | Value::Number(_))) => id,
-            Some(_) => return Err(invalid("id: expected a text or a number")),
+            Some(_) => return Err(invalid("id: expected a string or a number")),
         };
         let params = match fields.remove("params") {
             None | Some(Value::Null) => Map::new(),
@@ -92,7 +93,7 @@ impl Message {
 
     /// Whether it is modern, if it is what its era demands.
     fn era(&self, headers: &HeaderMap) -> Result<bool, ProtocolError> {
-        let lacks = |key| self.refused(INVALID_PARAMS, format!("params._meta lacks {key}"));
+        let lacks = |key| self.refused(INVALID_PARAMS, format!("params._meta is missing {key}"));
         let Some(version) = self.meta(VERSION).and_then(Value::as_str) else {
             return match header(headers, VERSION_HEADER).as_deref() {
                 // The version is still to be agreed on.
@@ -125,14 +126,14 @@ impl Message {
             return Ok(());
         }
         let message = format!(
-            "the header {name} must be {}, as the body says",
+            "the header {name} must be {}, to match the body",
             quoted(expected, NAME_BYTES)
         );
         Err(self.refused(HEADER_MISMATCH, message))
     }
 
     fn unsupported(&self, version: &str) -> ProtocolError {
-        let mut error = self.refused(UNSUPPORTED_VERSION, "this version of the protocol is not spoken here");
+        let mut error = self.refused(UNSUPPORTED_VERSION, "unsupported protocol version");
         error.body["error"]["data"] = json!({"supported": versions(), "requested": version});
         error
     }
@@ -156,7 +157,7 @@ impl Message {
     }
 
     pub(super) fn unknown_method(&self) -> ProtocolError {
-        let message = format!("there is no method {}", quoted(&self.method, NAME_BYTES));
+        let message = format!("unknown method {}", quoted(&self.method, NAME_BYTES));
         self.failed(StatusCode::NOT_FOUND, METHOD_NOT_FOUND, message)
     }
 

@@ -53,7 +53,7 @@ pub(super) fn explain(inquiry: &Inquiry, selection: &Selection, beside: Vec<Cond
         return Err(inquiry.mended(Refusal(report), changes));
     }
     if matching == 0 && unmet.count() == 0 {
-        report.line("Each condition holds for some spans, but all of them for none:");
+        report.line("Each condition matches some spans, but no span matches all of them:");
         let lines = each.iter().zip(counts);
         let lines = lines.map(|((condition, _), count)| format!("- {}: {}", shown(condition), counted(*count, "span")));
         report.list(lines, each.len(), 1_200);
@@ -62,7 +62,7 @@ pub(super) fn explain(inquiry: &Inquiry, selection: &Selection, beside: Vec<Cond
         // A rare span may be looked for in all that is stored: a day is cheap enough.
         let around = TimeRange::new(UnixNanos(range.start.0.saturating_sub(NANOS_PER_DAY)), inquiry.now);
         match inquiry.find(&together, |reader| newest_start(reader, around))? {
-            Some(at) => propose_time(&mut report, inquiry, range, at, "such span"),
+            Some(at) => propose_time(&mut report, inquiry, range, at, "matching span"),
             None => report.next(
                 &list_attributes::TOOL,
                 &Selection::all(range).arguments(Vec::new(), json!({})),
@@ -98,14 +98,14 @@ fn shown(condition: &Condition) -> String {
 }
 
 fn without_spans(inquiry: &Inquiry, range: TimeRange) -> Outcome {
-    let mut report = Report::new(format!("There is no span at all {}.", during(range)));
+    let mut report = Report::new(format!("There are no spans {}.", during(range)));
     let newest = |range| inquiry.find(&Filter::All, |reader| newest_start(reader, range));
     // Spans of the future are those of a wrong clock, unless there are no others.
     let past = newest(TimeRange::new(UnixNanos(0), inquiry.now))?;
     match past.map_or_else(|| newest(TimeRange::ALL), |at| Ok(Some(at)))? {
         Some(at) => propose_time(&mut report, inquiry, range, at, "span"),
         None => report.line(format!(
-            "Tenant {} has none at any time. The tenant is chosen by the headers in the client's configuration.",
+            "Tenant {} has no spans at any time. The headers in the client's configuration select the tenant.",
             inquiry.tenant
         )),
     }
@@ -114,7 +114,7 @@ fn without_spans(inquiry: &Inquiry, range: TimeRange) -> Outcome {
 
 fn propose_time(report: &mut Report, inquiry: &Inquiry, range: TimeRange, at: UnixNanos, what: &str) {
     let (began, now) = (words::time(at), words::time(inquiry.now));
-    report.line(format!("The newest {what} began at {began}. It is now {now}."));
+    report.line(format!("The newest {what} started at {began}. It is now {now}."));
     let end = at.0.saturating_add(SECOND);
     let start = end.saturating_sub((range.end.0 - range.start.0).max(SECOND));
     let [start, end] = words::ends(TimeRange::new(UnixNanos(start), UnixNanos(end)));
@@ -134,9 +134,12 @@ fn look_into(inquiry: &Inquiry, range: TimeRange, field: &Field) -> Result<(Stri
     };
     if is_unknown(inquiry, range, attribute)? {
         let Some(meant) = meant_name(inquiry, range, attribute)? else {
-            return Ok((" None has this attribute.".to_owned(), None));
+            return Ok((" No span has this attribute.".to_owned(), None));
         };
-        let reason = format!(" None has this attribute; there is {}.", words::attribute(&meant));
+        let reason = format!(
+            " No span has this attribute; did you mean {}?",
+            words::attribute(&meant)
+        );
         return Ok((reason, Some(compared(meant, *how, value.clone()))));
     }
     let is_equal = *how == Operator::Compare(Comparison::Equal);
@@ -161,7 +164,7 @@ fn look_into(inquiry: &Inquiry, range: TimeRange, field: &Field) -> Result<(Stri
     Ok(match (meant, constant) {
         (Some(meant), Some(constant)) => {
             let field = compared(attribute.clone(), *how, constant);
-            (format!(" There is {}.", shown(meant)), Some(field))
+            (format!(" Did you mean {}?", shown(meant)), Some(field))
         }
         _ => {
             let frequent: Vec<String> = known.take(5).map(shown).collect();

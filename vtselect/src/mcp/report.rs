@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// Messages may repeat a query.
 const MESSAGE_BYTES: usize = 900;
-const LEFT_OUT: &str = "(More does not fit into the answer.)";
+const LEFT_OUT: &str = "(Output truncated.)";
 
 #[derive(Default, Debug)]
 pub(super) struct Report {
@@ -104,7 +104,7 @@ impl From<QueryError> for Refusal {
 impl From<Failure<PlainText>> for Refusal {
     fn from(failure: Failure<PlainText>) -> Self {
         let advice = match failure.status.as_u16() {
-            422 | 503 => " Ask about a shorter time or fewer spans.",
+            422 | 503 => " Use a shorter time range or a narrower filter.",
             429 | 502 => " Try again in a few seconds.",
             _ => "",
         };

@@ -94,7 +94,7 @@ impl Selection {
             }
         })?;
         let Body::Traces(stages) = query.body else {
-            let refusal = Refusal::new(format!("{argument} takes a filter. This query computes numbers."));
+            let refusal = Refusal::new(format!("{argument} must be a filter, not a metrics query."));
             return Err(self.to_measure(refusal, text));
         };
         match stages.as_slice() {
@@ -115,8 +115,8 @@ impl Selection {
         let filter = filter_of_field(&self.field())?;
         if filter.needs_trace() || !self.stages.is_empty() {
             return Err(Refusal::new(format!(
-                "This tool takes one filter on the span itself, such as {EXAMPLE}. Conditions on its parent, its root or the whole \
-                 trace, operators between filters and pipes are for find_traces and measure."
+                "This tool accepts one filter on the span itself, such as {EXAMPLE}. For conditions on the parent, the root or the \
+                 whole trace, for operators between filters and for pipes, use find_traces or measure."
             )));
         }
         Ok(filter)

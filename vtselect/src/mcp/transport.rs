@@ -48,7 +48,7 @@ async fn refuse_other_sites(request: Request, next: Next) -> Response {
     if request.headers().get_all(ORIGIN).iter().all(is_loopback) {
         return next.run(request).await;
     }
-    let message = "web pages may speak MCP here only if they come from localhost";
+    let message = "MCP requests from web pages are only accepted from localhost origins";
     ProtocolError::of_http(StatusCode::FORBIDDEN, message).into_response()
 }
 
@@ -105,7 +105,7 @@ fn initialize(params: &Map<String, Value>) -> Value {
 
 fn list(message: &Message) -> Result<Value, ProtocolError> {
     if message.text("cursor").is_some_and(|cursor| !cursor.is_empty()) {
-        return Err(message.invalid("cursor: all tools are in one list"));
+        return Err(message.invalid("cursor is not supported: all tools are returned in one list"));
     }
     let result = json!({"tools": TOOLS.map(Tool::definition)});
     Ok(if message.is_modern { lasting(result) } else { result })
@@ -118,10 +118,10 @@ async fn call(runner: &QueryRunner, request: &Parts, message: &Message) -> Resul
         let names = TOOLS.map(|tool| tool.name);
         let meant = nearest(name, names, |name| (*name).into());
         let hint = meant.map_or_else(
-            || format!("there are {}", names.join(", ")),
+            || format!("available tools: {}", names.join(", ")),
             |name| format!("try {name}"),
         );
-        return Err(message.invalid(format!("there is no tool {}; {hint}", quoted(name, NAME_BYTES))));
+        return Err(message.invalid(format!("unknown tool {}; {hint}", quoted(name, NAME_BYTES))));
     };
     let arguments = match message.params.get("arguments") {
         None | Some(Value::Null) => Map::new(),

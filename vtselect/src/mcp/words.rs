@@ -61,7 +61,7 @@ pub(super) fn quoted_start(text: &str, most: usize) -> (String, usize) {
 /// A text in quotes. Where it is cut, that is said behind them.
 pub(super) fn quoted(text: &str, most: usize) -> String {
     match (quoted_start(text, most), text.chars().count()) {
-        ((start, taken), all) if taken < all => format!("{start}… (cut, {all} characters)"),
+        ((start, taken), all) if taken < all => format!("{start}… (truncated, {all} characters)"),
         ((whole, _), _) => whole,
     }
 }

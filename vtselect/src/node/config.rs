@@ -12,12 +12,11 @@ use common::tenancy::TenantConfig;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct SelectNodeConfig {
-    /// Address of the HTTP server that answers queries. With only a port, as in :10471, the server listens on all
-    /// interfaces
+    /// Address of the HTTP server for queries. With only a port, as in :10471, the server listens on all interfaces
     #[arg(long = "httpListenAddr", default_value = ":10471", value_name = "ADDR")]
     pub http_listen_addr: ListenAddr,
-    /// Web sites whose pages may call the query APIs from browsers although there is no --auth.config, such as
-    /// https://portal.example. * stands for any part of a name; * alone allows all sites. Default: none
+    /// Origins that may call the query APIs from a browser (CORS) when there is no --auth.config, such as https://portal.example. *
+    /// matches any part of a name; * alone allows all origins. Default: none
     #[arg(long = "http.corsOrigins", value_delimiter = ',', value_name = "SITES")]
     pub http_cors_origins: Vec<Site>,
     #[command(flatten)]
@@ -30,7 +29,7 @@ pub struct SelectNodeConfig {
     pub secret: SecretConfig,
     #[command(flatten, next_help_heading = "Queries")]
     pub select: SelectConfig,
-    /// Number of threads that compute for queries. 0: one per CPU
+    /// Number of threads that execute queries. 0: one per CPU
     #[arg(
         long = "search.queryThreads",
         default_value_t = 0,
@@ -48,7 +47,7 @@ pub struct SelectNodeConfig {
 pub fn command() -> Command {
     Command::new("vtselect")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Select node of a trace backend: answers queries from the storage nodes")
+        .about("Select node of the vt distributed tracing backend: serves queries over the data on the storage nodes")
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ impl ApiError {
     /// For a part of PromQL that spans cannot answer, or that nobody has written yet.
     pub(super) fn not_served(what: impl Display) -> Self {
         Self::bad_request(format!(
-            "{what} is not served over spans; see docs/query/span-metrics.md for what is"
+            "{what} is not supported for span metrics; see docs/query/span-metrics.md for what is supported"
         ))
     }
 }

@@ -155,7 +155,7 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_spanmetrics_latency_sum",
         Family::Spans,
         Number::Sum(SPAN_SECONDS),
-        "durations of spans together, in seconds",
+        "sum of span durations, in seconds",
     ),
     metric(
         "traces_spanmetrics_latency_count",
@@ -179,13 +179,13 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_service_graph_request_server_seconds_bucket",
         Family::Calls,
         Number::Buckets(call_seconds(Side::Server)),
-        "durations of calls as the called service took them, in seconds",
+        "duration of calls as measured by the server, in seconds",
     ),
     metric(
         "traces_service_graph_request_server_seconds_sum",
         Family::Calls,
         Number::Sum(call_seconds(Side::Server)),
-        "the same together",
+        "sum of the durations",
     ),
     metric(
         "traces_service_graph_request_server_seconds_count",
@@ -197,13 +197,13 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_service_graph_request_client_seconds_bucket",
         Family::Calls,
         Number::Buckets(call_seconds(Side::Client)),
-        "durations of calls as the caller took them, in seconds",
+        "duration of calls as measured by the client, in seconds",
     ),
     metric(
         "traces_service_graph_request_client_seconds_sum",
         Family::Calls,
         Number::Sum(call_seconds(Side::Client)),
-        "the same together",
+        "sum of the durations",
     ),
     metric(
         "traces_service_graph_request_client_seconds_count",
@@ -233,7 +233,7 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_span_metrics_duration_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_MILLIS),
-        "durations of spans together, in milliseconds",
+        "sum of span durations, in milliseconds",
     ),
     metric(
         "traces_span_metrics_duration_count",
@@ -251,7 +251,7 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_span_metrics_duration_milliseconds_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_MILLIS),
-        "durations of spans together, in milliseconds",
+        "sum of span durations, in milliseconds",
     ),
     metric(
         "traces_span_metrics_duration_milliseconds_count",
@@ -269,7 +269,7 @@ pub(super) const METRICS: &[Metric] = &[
         "traces_span_metrics_duration_seconds_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_SECONDS),
-        "durations of spans together, in seconds",
+        "sum of span durations, in seconds",
     ),
     metric(
         "traces_span_metrics_duration_seconds_count",
@@ -300,7 +300,7 @@ pub(super) const OLD_METRICS: &[Metric] = &[
         "duration_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_MILLIS),
-        "durations of spans together, in milliseconds",
+        "sum of span durations, in milliseconds",
     ),
     metric("duration_count", Family::CollectorSpans, Number::Count, "spans"),
     metric(
@@ -313,7 +313,7 @@ pub(super) const OLD_METRICS: &[Metric] = &[
         "duration_milliseconds_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_MILLIS),
-        "durations of spans together, in milliseconds",
+        "sum of span durations, in milliseconds",
     ),
     metric(
         "duration_milliseconds_count",
@@ -331,7 +331,7 @@ pub(super) const OLD_METRICS: &[Metric] = &[
         "duration_seconds_sum",
         Family::CollectorSpans,
         Number::Sum(SPAN_SECONDS),
-        "durations of spans together, in seconds",
+        "sum of span durations, in seconds",
     ),
     metric("duration_seconds_count", Family::CollectorSpans, Number::Count, "spans"),
 ];

@@ -27,12 +27,12 @@ pub(super) fn read(text: &str) -> Result<Expr, ApiError> {
     let bare = without_texts(text);
     if text.len() > MOST_BYTES || signs(&bare) > MOST_SIGNS {
         return Err(ApiError::bad_request(format!(
-            "the query is too long: it may have {MOST_BYTES} bytes, and {MOST_SIGNS} brackets and operators"
+            "the query is too long: the limits are {MOST_BYTES} bytes, and {MOST_SIGNS} brackets and operators"
         )));
     }
     if has_long_seconds(&bare) {
         return Err(ApiError::bad_request(format!(
-            "a duration without a unit may have {MOST_DIGITS} digits and no exponent: {text}"
+            "a duration without a unit must have at most {MOST_DIGITS} digits and no exponent: {text}"
         )));
     }
     let parsed = with_stack(|| parse(text))?;
@@ -112,6 +112,6 @@ fn with_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, ApiError> {
         let reading = reading.map_err(|error| QueryError::Overloaded(error.to_string()))?;
         reading
             .join()
-            .map_err(|_| ApiError::bad_request("the query cannot be read"))
+            .map_err(|_| ApiError::bad_request("cannot parse the query"))
     })
 }

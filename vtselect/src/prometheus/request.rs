@@ -74,7 +74,7 @@ impl Call {
         };
         let unreadable = || {
             ApiError::bad_request(format!(
-                "{name}: expected seconds since 1970 or a time such as 2026-01-31T12:00:00Z, got {text:?}"
+                "{name}: expected a Unix timestamp in seconds or a time such as 2026-01-31T12:00:00Z, got {text:?}"
             ))
         };
         nanos.map(|nanos| Some(UnixNanos(nanos))).ok_or_else(unreadable)
@@ -97,7 +97,7 @@ impl Call {
         match found.filter(|duration| !duration.is_zero()) {
             Some(duration) => Ok(Some(duration)),
             None => Err(ApiError::bad_request(format!(
-                "{name}: expected seconds or a duration such as 1m30s, more than zero, got {text:?}"
+                "{name}: expected a positive number of seconds or a duration such as 1m30s, got {text:?}"
             ))),
         }
     }
@@ -108,7 +108,7 @@ impl Call {
             None | Some("0") => Ok(usize::MAX),
             Some(text) => text
                 .parse()
-                .map_err(|_| ApiError::bad_request(format!("limit: expected a whole number, got {text:?}"))),
+                .map_err(|_| ApiError::bad_request(format!("limit: expected an integer, got {text:?}"))),
         }
     }
 }

@@ -19,7 +19,7 @@ const SIZE: &str = "traces_spanmetrics_size_total";
 /// Where it names none, or only what is not served.
 pub(super) fn named(selector: &VectorSelector) -> Result<Vec<Named>, ApiError> {
     if !has_name(selector) {
-        return Err(ApiError::bad_request("a selector has to name a metric"));
+        return Err(ApiError::bad_request("a selector must include a metric name"));
     }
     let old = OLD_METRICS.iter().chain(USAGE_METRICS);
     let old = old.filter(|metric| has_in_full(selector, metric.name));

@@ -22,29 +22,29 @@ pub(super) const USAGE_METRICS: &[Metric] = &[
     of_bytes(
         "traces_usage_stored_bytes",
         Family::Usage,
-        "bytes on the disks of all stored spans that started before this time",
+        "disk bytes of all stored spans that started before this time",
     ),
     of_bytes(
         "traces_usage_key_stored_bytes",
         Family::UsageByKey,
-        "the same by attribute key",
+        "disk bytes of stored spans, by attribute key",
     ),
-    of_bytes(COST, Family::Usage, "what these bytes cost a month"),
+    of_bytes(COST, Family::Usage, "monthly cost of the stored bytes"),
     of_bytes(
         "traces_usage_bytes_total",
         Family::Usage,
-        "bytes on the disks, by when their spans started",
+        "disk bytes of stored spans, by span start time",
     ),
     of_bytes(
         "traces_usage_key_bytes_total",
         Family::UsageByKey,
-        "the same by attribute key",
+        "disk bytes of stored spans, by attribute key",
     ),
     metric(
         "traces_usage_query_cpu_seconds_total",
         Family::Usage,
         Number::Total { parts: 1e9 },
-        "CPU time of queries, by the values that they ask for",
+        "CPU time of queries, by the values that they filter on",
     ),
 ];
 
@@ -72,7 +72,10 @@ impl Prepared {
         let windows = &mut self.selection.windows;
         if metric.is_stock() {
             if self.selection.scale != Scale::Latest {
-                let why = format!("{} is a gauge: take the rate of traces_usage_bytes_total", metric.name);
+                let why = format!(
+                    "{} is a gauge: apply rate() to traces_usage_bytes_total instead",
+                    metric.name
+                );
                 return Err(ApiError::bad_request(why));
             }
             windows.width = windows.range().end.0.saturating_add(1);

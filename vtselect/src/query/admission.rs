@@ -74,7 +74,7 @@ impl Admission {
                 counter!("vt_concurrent_select_limit_timeout_total").increment(1);
                 let most = self.max_wait.min(query.timeout());
                 Err(QueryError::Overloaded(format!(
-                    "no turn within {most:?}; see --search.maxConcurrentRequests and --search.maxQueueDuration"
+                    "the query timed out after {most:?} in the queue; see --search.maxConcurrentRequests and --search.maxQueueDuration"
                 )))
             }
         }

@@ -38,7 +38,7 @@ pub(crate) struct KeeperReport {
 }
 
 async fn within<T>(time: Duration, call: impl Future<Output = Result<T, WriteError>>) -> Result<T, WriteError> {
-    let silent = |_| Err(WriteError::Unavailable(format!("no answer within {time:?}")));
+    let silent = |_| Err(WriteError::Unavailable(format!("no response within {time:?}")));
     timeout(time, call).await.unwrap_or_else(silent)
 }
 
@@ -78,7 +78,7 @@ impl Keepers {
         let ask = |(name, keeper): (String, Option<Arc<dyn Keeper>>)| async move {
             let report = match keeper {
                 Some(keeper) => within(limit, keeper.report()).await,
-                None => Err(WriteError::Unavailable("its address is not known".to_owned())),
+                None => Err(WriteError::Unavailable("the node's address is unknown".to_owned())),
             };
             KeeperReport { name, report }
         };
@@ -137,10 +137,11 @@ fn thinned_away(keeping: &Keeping, trace: TraceId) -> Option<String> {
     let (day, thinned) = days.rfind(|(_, of)| of.is_shown() && !is_in_sample(&trace, of.one_in))?;
     let rest = match thinned.one_in {
         0 => String::new(),
-        one_in => format!(" and a sample of one in {one_in}, which this id is not in"),
+        one_in => format!(" and a sample of 1 in {one_in}, which does not include this id"),
     };
     Some(format!(
-        "if it is of {} or earlier, thinning may have deleted it: such days have only what a keep rule finds{rest}",
+        "if the trace is from {} or earlier, downsampling may have deleted it: those partitions keep only traces that match a retention \
+         rule{rest}",
         Date(*day)
     ))
 }

@@ -50,14 +50,14 @@ impl Language {
 
     fn hint(self) -> &'static str {
         match self {
-            Self::LogsQl => "this looks like LogsQL, which is asked at /select/logsql",
-            Self::TraceQl => {
-                "this looks like TraceQL, which is asked at /select/tempo, in Grafana by a data source of the type Tempo"
-            }
+            Self::LogsQl => "this looks like LogsQL: send it to /select/logsql",
+            Self::TraceQl => "this looks like TraceQL: send it to /select/tempo, or use a Tempo data source in Grafana",
             Self::PromQl => {
-                "this looks like PromQL, which is asked at /select/prometheus, in Grafana by a data source of the type Prometheus"
+                "this looks like PromQL: send it to /select/prometheus, or use a Prometheus data source in Grafana"
             }
-            Self::Sql => "this looks like SQL, which is not spoken here: see docs/query/logsql.md and docs/query/traceql.md",
+            Self::Sql => {
+                "this looks like SQL, which is not supported: see docs/query/logsql.md and docs/query/traceql.md"
+            }
         }
     }
 }

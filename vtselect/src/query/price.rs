@@ -23,6 +23,6 @@ impl FromStr for GigabytePrice {
         let price = text.parse().ok().filter(|price| (0.0..=1e12).contains(price));
         price
             .map(Self)
-            .ok_or("expected a number with a point and without a currency, such as 0.08")
+            .ok_or("expected a decimal number without a currency, such as 0.08")
     }
 }

@@ -95,7 +95,7 @@ impl QueryRunner {
         tracing::info!(
             all = memory.limit(),
             each = memory.per_query(),
-            "bytes of memory that queries may take"
+            "memory limit for all queries, in bytes"
         );
         Self {
             source: Arc::new(WithMessages::new(source, config.search_max_links)),
@@ -278,19 +278,19 @@ const ENDLESS: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// Says what the metrics mean, and shows them from the start.
 fn describe() {
-    describe_gauge!("vt_concurrent_select_capacity", "queries that may run at a time");
-    describe_gauge!("vt_concurrent_select_current", "queries that run");
+    describe_gauge!("vt_concurrent_select_capacity", "maximum number of concurrent queries");
+    describe_gauge!("vt_concurrent_select_current", "queries currently running");
     describe_counter!(
         "vt_concurrent_select_limit_reached_total",
-        "queries that had to wait for their turn"
+        "queries that had to wait in the queue"
     );
     describe_counter!(
         "vt_concurrent_select_limit_timeout_total",
-        "queries refused because their turn did not come"
+        "queries rejected because they timed out in the queue"
     );
     describe_counter!(
         "vt_partial_responses_total",
-        "answers without what could not be reached"
+        "partial responses, returned while some data was unavailable"
     );
     describe_counter!(
         "vt_slow_queries_total",

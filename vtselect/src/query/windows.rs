@@ -63,7 +63,7 @@ impl Windows {
             return Ok(self.bounds());
         }
         Err(QueryError::Invalid(
-            "the range of a window is too long for so small a step: choose a larger step or a shorter range".into(),
+            "the range window is too long for this step: choose a larger step or a shorter range".into(),
         ))
     }
 

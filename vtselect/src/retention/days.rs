@@ -89,7 +89,7 @@ impl Stores {
             None => Err(nodes
                 .iter()
                 .find_map(|node| Some(said_by(node, node.report.as_ref().err()?)))
-                .unwrap_or_else(|| "no storage node is known yet".to_owned())),
+                .unwrap_or_else(|| "no storage node has been discovered yet".to_owned())),
         }
     }
 
@@ -169,22 +169,17 @@ impl Stores {
             }
         };
         let differs = self.keeping().making.as_ref().and_then(|of| of.differs.as_ref());
-        warn("VtThinningStuck", "thinning is held up", None, differs);
+        warn("VtThinningStuck", "downsampling is blocked", None, differs);
         for node in &self.nodes {
             let Ok(report) = &node.report else { continue };
             warn(
                 "VtThinningStuck",
-                "thinning is held up",
+                "downsampling is blocked",
                 Some(node),
                 report.trouble.as_ref(),
             );
             let trouble = report.bucket.as_ref().and_then(|bucket| bucket.trouble.as_ref());
-            warn(
-                "VtBucketFailing",
-                "work with the bucket is held up",
-                Some(node),
-                trouble,
-            );
+            warn("VtBucketFailing", "tiered storage is blocked", Some(node), trouble);
         }
         warnings
     }
@@ -379,19 +374,19 @@ fn undo_until(stage: ThinStage) -> Option<u64> {
 fn note(day: u32, stores: &Stores) -> Option<String> {
     let keeping = stores.keeping();
     if stores.bucket().is_some_and(|bucket| bucket.moving == Some(day)) {
-        return Some("being moved to the bucket".to_owned());
+        return Some("being moved to object storage".to_owned());
     }
     let in_bucket = stores.bucket().and_then(|bucket| bucket.thinning);
     if keeping.making.as_ref().is_some_and(|making| making.day == day) || in_bucket == Some(day) {
-        return Some("being thinned".to_owned());
+        return Some("being downsampled".to_owned());
     }
     if keeping.days.get(&day).is_some_and(|of| of.stage == ThinStage::Undone) {
-        return Some("thinning was undone".to_owned());
+        return Some("downsampling was undone".to_owned());
     }
     let rules = keeping.rules.as_ref().filter(|_| stores.is_to_be_thinned(day))?;
     let due = day.saturating_add(rules.full_days).saturating_add(1);
     Some(match stores.today() >= due {
-        true => "waits to be thinned".to_owned(),
-        false => format!("to be thinned on {}", Date(due)),
+        true => "waiting to be downsampled".to_owned(),
+        false => format!("to be downsampled on {}", Date(due)),
     })
 }

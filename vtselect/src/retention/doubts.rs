@@ -27,18 +27,19 @@ pub(super) fn of_rules(rules: &KeepRules, tenants: &BTreeSet<TenantId>) -> Vec<S
     let mut doubts = Vec::new();
     if rules.one_in == 0 {
         doubts.push(
-            "one_in = 0 does not switch thinning off: it deletes every trace that no rule finds, and counts and rates of thinned days \
-             are then those of the kept traces alone"
+            "one_in = 0 does not disable downsampling: it deletes every trace that matches no rule, and counts and rates of downsampled \
+             partitions then cover only the retained traces"
                 .to_owned(),
         );
     }
     let has_none = |tenant: &&TenantId| !rules.keep.iter().any(|rule| rule.is_for(**tenant));
     let bare: Vec<String> = tenants.iter().filter(has_none).map(TenantId::to_string).collect();
     if rules.keep.is_empty() {
-        doubts.push("there is no rule: errors and slow traces are thinned like all others".to_owned());
+        doubts.push("there are no rules: errors and slow traces are downsampled like all other traces".to_owned());
     } else if !bare.is_empty() {
         doubts.push(format!(
-            "no rule is for tenant {}, so all of its traces are thinned. A rule with traceql = \"{{}}\" keeps a tenant whole",
+            "no rule applies to tenant {}, so all of its traces are downsampled. A rule with traceql = \"{{}}\" keeps all traces of a \
+             tenant",
             some_of(&bare)
         ));
     }
@@ -54,7 +55,9 @@ fn of_impossible_part(rule: &KeepRule) -> Option<String> {
     };
     let name = &rule.name;
     (texts::conditions(&(plan.filter, query.stages)).contains(&&Filter::None)).then(|| {
-        format!("a part of rule {name:?} can meet no span, as span.status = error does, where status = error is meant")
+        format!(
+            "part of rule {name:?} can never match a span (for example, span.status = error instead of status = error)"
+        )
     })
 }
 
@@ -69,7 +72,12 @@ fn of_tenants(rule: &KeepRule, stored: &BTreeSet<TenantId>) -> Option<String> {
     };
     let unknown: Vec<String> = rule.tenants.iter().filter(|of| !has_spans(of)).map(text).collect();
     let name = &rule.name;
-    (!unknown.is_empty()).then(|| format!("rule {name:?} is for tenant {}, which has no spans", some_of(&unknown)))
+    (!unknown.is_empty()).then(|| {
+        format!(
+            "rule {name:?} applies to tenant {}, which has no spans",
+            some_of(&unknown)
+        )
+    })
 }
 
 /// Somebody may think that a file adds to the rules that hold.
@@ -82,7 +90,7 @@ pub(super) fn of_dropped(rules: &KeepRules, held: Option<&KeepRules>) -> Option<
     let dropped: Vec<String> = dropped.map(|rule| format!("{:?}", rule.name)).collect();
     (!dropped.is_empty()).then(|| {
         format!(
-            "the file takes the place of all rules that hold now, and lacks {}. `vtctl retention rules` prints these",
+            "the file replaces all current rules, and does not contain {}. `vtctl retention rules` prints the current rules",
             some_of(&dropped)
         )
     })
@@ -92,7 +100,8 @@ pub(super) fn of_dropped(rules: &KeepRules, held: Option<&KeepRules>) -> Option<
 pub(super) fn of_texts(rule: &KeepRule, unmet: &Texts, day: Date) -> Option<String> {
     let (name, texts) = (&rule.name, unmet.keys().map(|text| format!("{text:?}")));
     let texts = some_of(&texts.collect::<Vec<_>>());
-    (!unmet.is_empty()).then(|| format!("rule {name:?} asks for {texts}, which no span of {day} has there"))
+    (!unmet.is_empty())
+        .then(|| format!("rule {name:?} looks for {texts}, but no span of {day} has such a value in that field"))
 }
 
 /// Of each attribute that a rule reads and no span has. One without a level is there if any level has it.
@@ -116,9 +125,10 @@ pub(super) fn of_attributes(rule: &KeepRule, stored: &Keys) -> Vec<String> {
             .any(|(level, known)| levels.contains(level) && is_within(key, known))
     });
     let doubt = |key: &Arc<str>| {
-        let meant = nearest(key, stored).map(|(level, key)| format!("; there is {key:?} of {}", holders(*level)));
+        let meant = nearest(key, stored)
+            .map(|(level, key)| format!("; a similar attribute {key:?} exists on {}", holders(*level)));
         let (name, meant) = (&rule.name, meant.unwrap_or_default());
-        format!("rule {name:?} reads the attribute {key:?}, which no stored span has there{meant}")
+        format!("rule {name:?} uses the attribute {key:?}, which no stored span has in that scope{meant}")
     };
     read.keys().map(doubt).collect()
 }
@@ -165,19 +175,19 @@ mod tests {
             doubts("{ span.user.tier = 1 && .team = 1 } >> { span.order.sum > 5 }"),
             ""
         );
-        assert!(doubts("{ status = error || span.user.teir = 1 }").ends_with("there is \"user.tier\" of spans"));
-        assert!(doubts("{ span.team = 1 }").ends_with("there is \"team\" of resources"));
-        assert!(doubts("{} >> { .colour = 1 }").ends_with("\"colour\", which no stored span has there"));
+        assert!(doubts("{ status = error || span.user.teir = 1 }").ends_with("\"user.tier\" exists on spans"));
+        assert!(doubts("{ span.team = 1 }").ends_with("\"team\" exists on resources"));
+        assert!(doubts("{} >> { .colour = 1 }").ends_with("\"colour\", which no stored span has in that scope"));
     }
 
     #[test]
     fn a_tenant_without_a_rule_is_named() {
         let tenants = [TenantId::new(1, 0), TenantId::new(2, 0)].into();
         assert!(of_rules(&rules("{}", ""), &tenants).is_empty());
-        assert!(of_rules(&rules("{}", ", tenants = ['1']"), &tenants)[0].starts_with("no rule is for tenant 2:0,"));
+        assert!(of_rules(&rules("{}", ", tenants = ['1']"), &tenants)[0].starts_with("no rule applies to tenant 2:0,"));
         assert_eq!(
             of_rules(&rules("{}", ", tenants = ['1', '2:*', '2:1', '3:*']"), &tenants),
-            ["rule \"a\" is for tenant 2:1, 3:*, which has no spans"]
+            ["rule \"a\" applies to tenant 2:1, 3:*, which has no spans"]
         );
     }
 
@@ -196,6 +206,10 @@ mod tests {
         assert_eq!(of_dropped(&new, Some(&held)), None);
         assert_eq!(of_dropped(&rules("{ duration > 1s }", ""), Some(&held)), None);
         new.keep.clear();
-        assert!(of_dropped(&new, Some(&held)).unwrap().contains("lacks \"a\""));
+        assert!(
+            of_dropped(&new, Some(&held))
+                .unwrap()
+                .contains("does not contain \"a\"")
+        );
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn of(order: &KeepOrder, stores: &Stores, stock: &Stock) -> Result<St
         holders: Ok(BTreeSet::new()),
     };
     if !keeping.clone().apply(&KeepChange::Order(order.clone()), &facts)? {
-        return Ok("This is so already: nothing changes.".to_owned());
+        return Ok("Already in effect: nothing changes.".to_owned());
     }
     match order {
         KeepOrder::SetRules(Some(rules)) => Ok(of_rules(rules, stores, stock)),
@@ -34,7 +34,8 @@ pub(super) fn of(order: &KeepOrder, stores: &Stores, stock: &Stock) -> Result<St
             let (before, after) = thinned.map_or((0, 0), |of| (of.spans_before, of.spans_after));
             let (day, gone) = (Date(*day), before.saturating_sub(after));
             Ok(format!(
-                "Of {day}, the {gone} spans that were not kept are deleted for good, and {after} stay. This cannot be undone."
+                "Partition {day}: the {gone} spans that were not retained are permanently deleted, and {after} remain. This cannot be \
+                 undone."
             ))
         }
     }
@@ -48,18 +49,18 @@ pub(super) fn of_all_days(order: fn(u32) -> KeepOrder, keeping: &Keeping) -> Res
     let (days, effect) = match order(0) {
         KeepOrder::Undo { .. } => {
             let days = Some(undoable(keeping)).filter(|days| !days.is_empty());
-            let days = days.ok_or("no day can be undone: none is thinned, or the time to undo it is over")?;
+            let days = days.ok_or("nothing to undo: no partition is downsampled, or the undo period has expired")?;
             let effect = of_undo(&days, keeping);
             (days, effect)
         }
         KeepOrder::Redo { .. } => {
             let days = Some(days_in(keeping, |stage| stage == ThinStage::Undone)).filter(|days| !days.is_empty());
-            let days = days.ok_or("no day was undone")?;
+            let days = days.ok_or("nothing to redo: downsampling has not been undone for any partition")?;
             let effect = of_redo(&days, keeping)?;
             (days, effect)
         }
         KeepOrder::Confirm { .. } | KeepOrder::SetRules(_) => {
-            return Err("this deletes for good: name a day".to_owned());
+            return Err("this deletes data permanently: specify a single partition".to_owned());
         }
     };
     Ok((days.into_iter().map(order).collect(), effect))
@@ -77,36 +78,36 @@ fn undoable(keeping: &Keeping) -> Vec<u32> {
 /// Some days, ascending, as the subject of a sentence with its verb.
 fn are(days: &[u32]) -> String {
     match days {
-        [] => "No day is".to_owned(),
-        [day] => format!("{} is", Date(*day)),
-        [first, .., last] => format!("{} days from {} to {} are", days.len(), Date(*first), Date(*last)),
+        [] => "No partition is".to_owned(),
+        [day] => format!("Partition {} is", Date(*day)),
+        [first, .., last] => format!("{} partitions from {} to {} are", days.len(), Date(*first), Date(*last)),
     }
 }
 
 fn of_undo(days: &[u32], keeping: &Keeping) -> String {
     let others = match keeping.rules {
-        Some(_) => " The rules still hold for other days: `vtctl retention off` ends that.",
+        Some(_) => " The rules still apply to other partitions: `vtctl retention off` disables them.",
         None => "",
     };
-    format!("{} whole again, until `vtctl retention redo`.{others}", are(days))
+    format!("{} restored in full, until `vtctl retention redo`.{others}", are(days))
 }
 
 fn of_redo(days: &[u32], keeping: &Keeping) -> Result<String, String> {
     match keeping.rules {
-        Some(_) => Ok(format!("{} thinned again, by the rules that hold now.", are(days))),
-        None => Err("there are no rules to thin days by: set them first".to_owned()),
+        Some(_) => Ok(format!("{} downsampled again, using the current rules.", are(days))),
+        None => Err("there are no retention rules: set them first".to_owned()),
     }
 }
 
 fn of_no_rules(keeping: &Keeping) -> String {
     let thinned = match undoable(keeping).as_slice() {
-        [] => "Days that are thinned stay so.".to_owned(),
+        [] => "Downsampled partitions stay downsampled.".to_owned(),
         days => format!(
-            "{} thinned, and what was not kept is deleted soon unless you run `vtctl retention undo all`.",
+            "{} downsampled, and the traces that were not retained will be deleted soon unless you run `vtctl retention undo all`.",
             are(days)
         ),
     };
-    format!("No more days are thinned. {thinned}")
+    format!("No more partitions will be downsampled. {thinned}")
 }
 
 fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
@@ -118,35 +119,37 @@ fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
     };
     let rest = match rules.one_in {
         0 => "all other traces are deleted".to_owned(),
-        one_in => format!("of the other traces one in {one_in} is kept"),
+        one_in => format!("1 in {one_in} of the other traces is kept"),
     };
     let mut due = stores.spans_by_day(stock);
     due.retain(|day, _| *day < today.saturating_sub(full) && stores.is_to_be_thinned(*day));
     let first_open = Date(today.saturating_sub(full.saturating_sub(1)));
     let closing = match stores.keeping().closing_pause(today) {
         Some(until) => format!(
-            "No day is closed before {} (`vtctl reopen`), and only closed days are thinned.",
+            "No partition becomes read-only before {} (`vtctl reopen`), and only read-only partitions are downsampled.",
             Date(until)
         ),
-        None if due.is_empty() => "Days are closed for new spans once there are spans to thin.".to_owned(),
-        None => format!("Spans of days before {first_open} are refused from now on, and each day one more day closes."),
+        None if due.is_empty() => "Partitions become read-only once there are spans to downsample.".to_owned(),
+        None => format!(
+            "Spans dated before {first_open} are rejected from now on, and one more partition becomes read-only each day."
+        ),
     };
     let now = match due.values().sum::<u64>() {
-        0 => "No stored day is old enough yet.".to_owned(),
+        0 => "No stored partition is old enough yet.".to_owned(),
         spans => format!(
-            "{} old enough, and thinned now: {spans} spans.",
+            "{} old enough and will be downsampled now: {spans} spans.",
             are(&due.into_keys().collect::<Vec<_>>())
         ),
     };
     let undo = match stores.newest.undo_seconds {
-        0 => "Thinning cannot be undone, as --retention.binPeriod is 0.".to_owned(),
+        0 => "Downsampling cannot be undone, because --retention.binPeriod is 0.".to_owned(),
         seconds => format!(
-            "A day can be undone for {} after it was thinned.",
+            "Downsampling of a partition can be undone for {}.",
             Period::from_secs(seconds)
         ),
     };
     format!(
-        "Days are thinned {full} days after their end: what the rules find stays ({names}), and {rest}.\n{now}\n{undo}\n\
-         {closing}"
+        "Partitions are downsampled {full} days after they end: traces that match the rules are kept ({names}), and \
+         {rest}.\n{now}\n{undo}\n{closing}"
     )
 }

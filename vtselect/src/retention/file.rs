@@ -53,9 +53,9 @@ pub(super) fn read(text: &str, prices: &Prices) -> Result<KeepRules, String> {
     let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
     let rest = form.rest.ok_or_else(|| match form.keep.is_empty() {
         true => {
-            format!("the file is empty. To thin no more days: vtctl retention off. Rules look like this:\n{EXAMPLE}")
+            format!("the file is empty. To disable downsampling, run `vtctl retention off`. Example rules:\n{EXAMPLE}")
         }
-        false => format!("`rest` is missing, which says what becomes of the other traces:\n{EXAMPLE}"),
+        false => format!("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}"),
     })?;
     if form.keep.len() > KeepRules::MOST_RULES {
         return Err(format!("there can be at most {} rules", KeepRules::MOST_RULES));
@@ -86,22 +86,22 @@ fn full_days(full: Period) -> Result<u32, String> {
     let days = u32::try_from(seconds / DAY_SECONDS).ok();
     let days = days.filter(|days| *days >= least && seconds.is_multiple_of(DAY_SECONDS));
     days.ok_or_else(|| {
-        format!("full is {full}, and has to be whole days, at least {least}d: late spans have to arrive first")
+        format!("full is {full}, but must be a whole number of days and at least {least}d, so that late spans can arrive first")
     })
 }
 
 fn one_in(value: &toml::Value, keep: &[KeepRule]) -> Result<u32, String> {
     let number =
-        (value.as_integer()).ok_or("one_in is a whole number without quotes: 20 keeps 5 % of the other traces")?;
+        (value.as_integer()).ok_or("one_in must be an integer without quotes: 20 keeps 5% of the other traces")?;
     match u32::try_from(number) {
         Ok(0) if keep.is_empty() => Err(
-            "one_in = 0 keeps no trace, and there is no rule that does. To delete whole days, set a retention; to thin none: vtctl \
-             retention off"
+            "one_in = 0 without any rule would keep no traces. To delete whole partitions, set a retention period; to disable \
+             downsampling, run `vtctl retention off`"
                 .to_owned(),
         ),
-        Ok(1) => Err("one_in = 1 keeps every trace. To thin no more days: vtctl retention off".to_owned()),
+        Ok(1) => Err("one_in = 1 keeps every trace. To disable downsampling, run `vtctl retention off`".to_owned()),
         Ok(one_in) if one_in <= MAX_WEIGHT => Ok(one_in),
-        _ => Err(format!("one_in is {number}, and has to be from 2 to {MAX_WEIGHT}, or 0 to keep none")),
+        _ => Err(format!("one_in is {number}, but must be from 2 to {MAX_WEIGHT}, or 0 to keep none")),
     }
 }
 
@@ -109,11 +109,11 @@ impl RuleForm {
     fn made(&self, prices: &Prices) -> Result<KeepRule, String> {
         let name = self.name.get_ref();
         if name.trim().is_empty() || name.len() > LONGEST_NAME || name.contains(char::is_control) {
-            return Err(format!("a name is one line of 1 to {LONGEST_NAME} bytes"));
+            return Err(format!("the name must be a single line of 1 to {LONGEST_NAME} bytes"));
         }
         let (filter, stages) = self.search()?;
         if filter == Filter::None {
-            return Err("no span can meet this search".to_owned());
+            return Err("this query can never match a span".to_owned());
         }
         let mut plan = Plan {
             tenant: TenantId::default(),
@@ -136,10 +136,10 @@ impl RuleForm {
 
     fn search(&self) -> Result<Search, String> {
         match (&self.traceql, &self.logsql) {
-            (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => Err("the search is empty".to_owned()),
+            (Some(text), None) | (None, Some(text)) if text.trim().is_empty() => Err("the query is empty".to_owned()),
             (Some(text), None) => search::traceql(text),
             (None, Some(text)) => search::logsql(text),
-            _ => Err("give one of traceql and logsql".to_owned()),
+            _ => Err("specify exactly one of traceql and logsql".to_owned()),
         }
     }
 
@@ -149,7 +149,7 @@ impl RuleForm {
             return Ok(Vec::new());
         };
         if texts.is_empty() {
-            return Err("tenants is empty: leave it out for all tenants".to_owned());
+            return Err("tenants is empty: omit it to apply the rule to all tenants".to_owned());
         }
         let mut named = Vec::new();
         for text in texts {
@@ -201,19 +201,22 @@ mod tests {
             (rest("full = '2d'"), "missing field `one_in`"),
             (rest("full = '2', one_in = 5"), "such as 7d"),
             (rest("full = '1d', one_in = 5"), "line 2: full is 1d"),
-            (rest("full = '60h', one_in = 5"), "whole days"),
-            (rest("full = '2d', one_in = 0"), "line 2: one_in = 0 keeps no trace"),
+            (rest("full = '60h', one_in = 5"), "whole number of days"),
+            (
+                rest("full = '2d', one_in = 0"),
+                "line 2: one_in = 0 without any rule would keep no traces",
+            ),
             (rest("full = '2d', one_in = 1"), "keeps every trace"),
             (rest("full = '2d', one_in = -5"), "from 2 to"),
-            (rest("full = '2d', one_in = 0.05"), "line 2: one_in is a whole number"),
-            (rule("tenants = ['1']"), "line 3: rule \"a\": give one of"),
-            (rule("traceql = '{}', logsql = '*'"), "give one of"),
+            (rest("full = '2d', one_in = 0.05"), "line 2: one_in must be an integer"),
+            (rule("tenants = ['1']"), "line 3: rule \"a\": specify exactly one of"),
+            (rule("traceql = '{}', logsql = '*'"), "specify exactly one of"),
             (rule("traceql = ' '"), "is empty"),
             (rule("traceql = '{ status = eror }'"), "line 3: rule \"a\": traceql:"),
-            (rule("traceql = '{} | rate()'"), "a search finds traces"),
+            (rule("traceql = '{} | rate()'"), "a search returns traces"),
             (rule("traceql = '{ span.vt.stands_for > 1 }'"), "only after"),
-            (rule("traceql = '{}', tenants = []"), "leave it out"),
-            (rule("traceql = '{}', tenants = ['shop']"), "bad tenant"),
+            (rule("traceql = '{}', tenants = []"), "omit it"),
+            (rule("traceql = '{}', tenants = ['shop']"), "invalid tenant"),
             (rule("logsql = 'timeout'"), "line 3"),
             (
                 rule("logsql = '*' },\n{ name = 'a', logsql = '*'"),

@@ -42,7 +42,7 @@ impl Operator {
         let visitor = head.extensions.get::<Visitor>().cloned();
         // Without users a proxy may confine its clients by naming their tenants.
         if visitor.is_none() && tenant_of(&head.headers).ok() != Some(TenantId::default()) {
-            let why = "keep rules and days are those of all tenants: ask without naming one";
+            let why = "retention rules and partitions are shared by all tenants: send the request without a tenant";
             return Err(ApiError::new(StatusCode::FORBIDDEN, why));
         }
         Ok(Self {
@@ -105,12 +105,12 @@ async fn read<T: DeserializeOwned>(request: Request) -> Result<(Operator, T), Ap
     // `?dry_run=true` must not be passed over.
     if head.uri.query().is_some_and(|query| !query.is_empty()) {
         return Err(ApiError::bad_request(
-            "parameters stand in the body, not in the address",
+            "send parameters in the request body, not in the URL",
         ));
     }
     let body = read_body(body, 2 * KeepRules::MOST_BYTES, "body").await?;
     let body =
-        serde_json::from_slice(&body).map_err(|error| ApiError::bad_request(format!("the body, in JSON: {error}")))?;
+        serde_json::from_slice(&body).map_err(|error| ApiError::bad_request(format!("invalid JSON body: {error}")))?;
     Ok((operator, body))
 }
 
@@ -144,7 +144,7 @@ pub(super) async fn set(State(api): Api, request: Request) -> Result<Json<Ordere
     if !force {
         let warnings = api.trial(&operator, &rules, None).await?.warnings.join("; ");
         if !warnings.is_empty() {
-            let why = format!("the rules are not set: {warnings}. If you mean it so, add \"force\": true");
+            let why = format!("the rules were not applied: {warnings}. To apply them anyway, add \"force\": true");
             return Err(ApiError::new(StatusCode::CONFLICT, why));
         }
     }
@@ -184,7 +184,7 @@ impl Operator {
     fn note_order(&self, effect: &str) {
         self.trail.detail("effect", effect);
         let user = self.by.user.as_deref();
-        tracing::warn!(user, effect, "an order about thinning is given");
+        tracing::warn!(user, effect, "downsampling operation submitted");
     }
 }
 
@@ -215,7 +215,7 @@ impl RetentionApi {
     pub(super) async fn stock(&self, operator: &Operator, may_be_partial: bool) -> Result<Stock, ApiError> {
         let asked = QueryRequest {
             by: operator.by.clone(),
-            text: "the sizes of days".to_owned(),
+            text: "partition sizes".to_owned(),
             kind: AnswerKind::Numbers,
             partial: Some(may_be_partial),
         };
@@ -265,7 +265,10 @@ impl RetentionApi {
         }
         match failures.is_empty() {
             true => Ok(Json(Ordered { effect, done: !dry_run })),
-            false => Err(refused(format!("{}. All other days are done", failures.join("; ")))),
+            false => Err(refused(format!(
+                "{}. All other partitions were processed",
+                failures.join("; ")
+            ))),
         }
     }
 

@@ -104,7 +104,7 @@ impl Reader<'_> {
     pub(super) async fn ask(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, ApiError> {
         let asked = QueryRequest {
             by: self.by.clone(),
-            text: "a trial of keep rules".to_owned(),
+            text: "a dry run of retention rules".to_owned(),
             kind: AnswerKind::Numbers,
             partial: Some(false),
         };

@@ -16,7 +16,7 @@ pub(super) type Search = (Filter, Vec<Stage>);
 
 pub(super) fn traceql(text: &str) -> Result<Search, String> {
     tempo::conditions(text).map_err(|error| match parsed(text) {
-        Ok(query) if condition(&query).is_ok() => "this is LogsQL: write logsql in place of traceql".to_owned(),
+        Ok(query) if condition(&query).is_ok() => "this is LogsQL: use logsql instead of traceql".to_owned(),
         _ => format!("traceql: {error}"),
     })
 }
@@ -24,9 +24,7 @@ pub(super) fn traceql(text: &str) -> Result<Search, String> {
 pub(super) fn logsql(text: &str) -> Result<Search, String> {
     match parsed(text).and_then(|query| condition(&query)) {
         Ok(filter) => Ok((filter, Vec::new())),
-        Err(_) if tempo::conditions(text).is_ok() => {
-            Err("this is TraceQL: write traceql in place of logsql".to_owned())
-        }
+        Err(_) if tempo::conditions(text).is_ok() => Err("this is TraceQL: use traceql instead of logsql".to_owned()),
         Err(why) => Err(format!("logsql: {why}")),
     }
 }
@@ -41,12 +39,12 @@ fn parsed(text: &str) -> Result<Query, String> {
 
 fn condition(query: &Query) -> Result<Filter, String> {
     if !query.options.is_empty() {
-        return Err("a rule has no options: write all conditions into its filter".to_owned());
+        return Err("options are not supported in a rule: put all conditions in its filter".to_owned());
     }
     if let Some(pipe) = query.pipes.first() {
         return Err(format!(
-            "a rule says which spans a trace is kept for, and has no pipe but filter: leave `| {}` out. For conditions on whole \
-             traces, such as their number of spans, use traceql",
+            "a rule selects the spans whose traces are kept, and supports only the filter pipe: remove `| {}`. For conditions on whole \
+             traces, such as their span count, use traceql",
             pipe.name()
         ));
     }
@@ -55,8 +53,8 @@ fn condition(query: &Query) -> Result<Filter, String> {
     match parts.residual {
         None => Ok(parts.pushed),
         Some(rest) => Err(format!(
-            "`{rest}` cannot be a rule: it has to compare fields of one span with values, and have no subquery. In traceql, \
-             {{ … }} && {{ … }} finds traces that have two kinds of spans"
+            "`{rest}` cannot be used in a rule: a rule must compare fields of one span with values, without subqueries. In traceql, {{ \
+             … }} && {{ … }} finds traces that have two kinds of spans"
         )),
     }
 }
@@ -66,7 +64,7 @@ fn check(filter: &RowFilter) -> Result<(), String> {
         RowFilter::And(all) | RowFilter::Or(all) => all.iter().try_for_each(check),
         RowFilter::Not(filter) => check(filter),
         RowFilter::Time(_) | RowFilter::DayRange(_) | RowFilter::WeekRange(_) => {
-            Err("a rule holds for all of every day that is thinned: leave _time out".to_owned())
+            Err("a rule applies to the whole of every downsampled partition: remove _time".to_owned())
         }
         RowFilter::Field(name, _) if Field::of(name) == Field::Absent => {
             let field = meant(name).unwrap_or_else(|| attribute(name));
@@ -95,18 +93,22 @@ mod tests {
     #[test]
     fn what_would_be_passed_over_is_refused() {
         for (text, said) in [
-            ("_time:1h name:=x", "leave _time out"),
-            ("name:=x | filter _time:day_range[08:00, 18:00)", "leave _time out"),
-            ("name:=x | limit 5", "leave `| limit` out"),
+            ("_time:1h name:=x", "remove _time"),
+            ("name:=x | filter _time:day_range[08:00, 18:00)", "remove _time"),
+            ("name:=x | limit 5", "remove `| limit`"),
             ("* | stats by (trace_id) count() n | filter n:>5", "use traceql"),
-            ("trace_id:in(* | fields trace_id)", "no subquery"),
-            ("options(global_filter=(name:=x)) *", "no options"),
+            ("trace_id:in(* | fields trace_id)", "without subqueries"),
+            ("options(global_filter=(name:=x)) *", "options are not supported"),
             ("status_code:=2 OR tier:=gold", "span_attr:tier"),
-            ("{ status = error }", "write traceql"),
+            ("{ status = error }", "use traceql instead of logsql"),
         ] {
             let why = logsql(text).unwrap_err();
             assert!(why.contains(said), "{text}: {why}");
         }
-        assert!(traceql("status_code:=2").unwrap_err().contains("write logsql"));
+        assert!(
+            traceql("status_code:=2")
+                .unwrap_err()
+                .contains("use logsql instead of traceql")
+        );
     }
 }

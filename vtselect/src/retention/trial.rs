@@ -92,8 +92,7 @@ impl RetentionApi {
             .warnings
             .extend(doubts::of_dropped(rules, stores.keeping().rules.as_ref()));
         let Some(day) = day_to_try(day, &stores, &stock)? else {
-            let why =
-                "no whole day is on the disks: the rules were tried on nothing, so a misspelt name would not show";
+            let why = "no full partition is on local disk: the rules were not tested on any data, so a misspelled name would go unnoticed";
             trial.warnings.push(why.to_owned());
             return Ok(trial);
         };
@@ -103,13 +102,13 @@ impl RetentionApi {
         if tenants.len() < stored {
             let left = stored - tenants.len();
             trial.warnings.push(format!(
-                "the rules were not tried on {left} of {stored} tenants: the user may not select there"
+                "the rules were not tested on {left} of {stored} tenants: the user lacks the select permission for them"
             ));
         }
         if tenants.values().any(|used| used.spans_in_log > 0) {
             trial
                 .notes
-                .push("some spans are only in the log so far, and count without bytes".to_owned());
+                .push("some spans are still only in the WAL, so their bytes are not counted".to_owned());
         }
         if day >= stores.today() {
             trial.notes.push(format!("{} is not over yet", Date(day)));
@@ -194,18 +193,18 @@ impl Trial {
             let name = &rule.name;
             let Some(unmet) = &seen.unmet else {
                 self.warnings
-                    .push(format!("rule {name:?} is for no tenant that was tried on {day}"));
+                    .push(format!("rule {name:?} applies to none of the tenants tested on {day}"));
                 continue;
             };
             if !seen.finds_some {
-                self.warnings.push(format!("rule {name:?} finds no trace on {day}"));
+                self.warnings.push(format!("rule {name:?} matches no trace on {day}"));
             } else if amount.spans <= 0.0 {
                 self.notes.push(format!(
-                    "rule {name:?} finds traces, but too few for the part of the day that was read"
+                    "rule {name:?} matches traces, but too few to appear in the sample that was read"
                 ));
             } else if amount.spans >= fates.all.spans {
                 self.notes
-                    .push(format!("rule {name:?} finds every trace, so that nothing is saved"));
+                    .push(format!("rule {name:?} matches every trace, so no space is saved"));
             }
             self.warnings.extend(doubts::of_attributes(rule, &seen.keys));
             self.warnings.extend(doubts::of_texts(rule, unmet, day));
@@ -250,7 +249,7 @@ fn day_to_try(named: Option<Date>, stores: &Stores, stock: &Stock) -> Result<Opt
     match named {
         Some(Date(day)) if whole.contains(&day) => Ok(Some(day)),
         Some(day) => Err(refused(format!(
-            "{day} has no spans, is thinned, or is only in the bucket: rules are tried on a day that is whole on the disks"
+            "partition {day} is empty, downsampled or only in object storage: rules can only be tested on a full partition on local disk"
         ))),
         None => {
             let over = whole.range(..stores.today()).next_back();

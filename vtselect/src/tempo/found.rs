@@ -26,7 +26,7 @@ pub(crate) fn span_filter(text: &str) -> Result<Filter, Failure<PlainText>> {
     match conditions(text)? {
         (filter, stages) if stages.is_empty() => Ok(filter),
         _ => Err(Failure::bad_request(
-            "expected one condition on single spans, such as { status = error }, and none on whole traces",
+            "expected one span-level condition, such as { status = error }, and no trace-level conditions",
         )),
     }
 }

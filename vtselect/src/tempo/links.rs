@@ -202,7 +202,8 @@ fn check(ids: &Ids, side: &Spanset) -> Result<(), ApiError> {
     let spans: usize = ids.values().map(BTreeSet::len).sum();
     match ids.len() > MAX_TRACES || spans > MAX_SPANS {
         true => Err(ApiError::bad_request(format!(
-            "links are followed for at most {MAX_SPANS} spans of {MAX_TRACES} traces, and {} has more: narrow it, or the time range",
+            "links are followed for at most {MAX_SPANS} spans of {MAX_TRACES} traces, and {} matches more: narrow the filter or the \
+             time range",
             quoted(side)
         ))),
         false => Ok(()),

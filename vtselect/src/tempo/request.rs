@@ -156,7 +156,7 @@ impl Call {
     fn seconds(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let no_time = |_| {
             let found = self.params.get(name).unwrap_or_default();
-            ApiError::bad_request(format!("{name}: expected a time in seconds since 1970, got {found:?}"))
+            ApiError::bad_request(format!("{name}: expected a Unix timestamp in seconds, got {found:?}"))
         };
         // Grafana says 0 where it has no time.
         let seconds = self.number(name, 0, MAX_SECONDS).map_err(no_time)?;
@@ -171,7 +171,7 @@ impl Call {
         match text.trim().parse() {
             Ok(number) if (least..=most).contains(&number) => Ok(Some(number)),
             _ => {
-                let message = format!("{name}: expected a whole number from {least} to {most}, got {text:?}");
+                let message = format!("{name}: expected an integer from {least} to {most}, got {text:?}");
                 Err(ApiError::bad_request(message))
             }
         }

@@ -128,7 +128,7 @@ impl Searching {
         found.truncate(self.wanted);
         self.wanted -= found.len();
         let bytes = found.iter().map(TraceSummary::memory_bytes).sum();
-        self.asking.hold(bytes, "answering a search")?;
+        self.asking.hold(bytes, "running a search")?;
         if self.wanted == 0 {
             self.pieces.clear();
         }

@@ -330,33 +330,25 @@ async fn a_count_of_no_spans_is_refused_with_what_to_ask() {
 async fn what_is_not_served_says_so() {
     let router = router().await;
     for (path, status, message) in [
-        ("/api/metrics/query?q=%7B%7D", 400, "expected a function over time"),
-        (
-            "/api/search?q=%7B%7D%7Crate()",
-            400,
-            "/api/metrics/query_range has numbers",
-        ),
+        ("/api/metrics/query?q=%7B%7D", 400, "expected a metrics function"),
+        ("/api/search?q=%7B%7D%7Crate()", 400, "use /api/metrics/query_range"),
         ("/api/search?q=%7B%7D&tags=a%3Db", 400, "either q or tags"),
         (
             "/api/search?q=%7B+%7D+%26%26+%7B+.foo+",
             400,
             "line 1, column 15: expected an operator",
         ),
-        (
-            "/api/search?q=%7B%7D&limit=0",
-            400,
-            "limit: expected a whole number from 1",
-        ),
+        ("/api/search?q=%7B%7D&limit=0", 400, "limit: expected an integer from 1"),
         (
             "/api/search?q=%7B%7D&spss=200",
             400,
-            "spss: expected a whole number from 0 to 100",
+            "spss: expected an integer from 0 to 100",
         ),
         ("/api/search?q=%7B%7D&start=20&end=10", 400, "start must be before end"),
         (
             "/api/search?q=%7B%7D&start=now-1h",
             400,
-            "start: expected a time in seconds",
+            "start: expected a Unix timestamp in seconds",
         ),
         ("/api/search?tags=a%3D%22b", 400, "tags: expected pairs"),
         ("/api/search?tags=a%3D1+b%3D%3D2", 400, "got \"b==2\""),
@@ -369,9 +361,9 @@ async fn what_is_not_served_says_so() {
         (
             "/api/search?q=%7B%7Dwith(order%3D%22x%22)",
             400,
-            "order is \"newest\" or \"slowest\"",
+            "order must be \"newest\" or \"slowest\"",
         ),
-        ("/api/overrides", 404, "/api/overrides is not served"),
+        ("/api/overrides", 404, "/api/overrides is not supported"),
     ] {
         let (found, body) = text(&router, path).await;
         assert!(found == status && body.contains(message), "{path}: {found} {body}");

@@ -14,7 +14,7 @@ use std::io::{self, Write};
 /// Bytes of a piece.
 const PIECE: usize = 1 << 16;
 /// What memory is held for.
-const WRITING: &str = "writing the answer";
+const WRITING: &str = "writing the response";
 
 /// A message as protobuf, or as JSON.
 pub(super) fn bytes<M: Message + Serialize>(

@@ -48,7 +48,7 @@ impl Call {
         match ids.len() {
             0 => Err(ApiError::bad_request(format!("{name} is missing"))),
             given if given > most => {
-                let message = format!("{name}: {given} were given, at most {most} can be asked for at a time");
+                let message = format!("{name}: got {given} values, but the limit is {most} per request");
                 Err(ApiError::bad_request(message))
             }
             _ => Ok(ids),

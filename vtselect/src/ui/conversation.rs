@@ -16,10 +16,10 @@ use std::sync::Arc;
 pub(super) async fn conversation(State(api): State<Arc<UiApi>>, call: Call) -> Result<Response, ApiError> {
     let id = call.params.get("id");
     if id.is_some() == call.params.has("trace_id") {
-        return Err(ApiError::bad_request("one of id and trace_id must be given"));
+        return Err(ApiError::bad_request("specify exactly one of id and trace_id"));
     }
     if id.is_none() && call.params.has("until") {
-        return Err(ApiError::bad_request("until goes with id, not with trace_id"));
+        return Err(ApiError::bad_request("until is only valid with id, not with trace_id"));
     }
     let until = call.params.get("until").map_or(Ok(u64::MAX), |given| {
         let wrong = |_| ApiError::bad_request(format!("until must be a number of nanoseconds, not {given:?}"));
@@ -29,7 +29,7 @@ pub(super) async fn conversation(State(api): State<Arc<UiApi>>, call: Call) -> R
         None | Some("messages") => Detail::Messages,
         Some("calls") if id.is_none() => Detail::Calls,
         Some(other) => {
-            let message = format!("detail must be messages or, of one trace, calls; not {other:?}");
+            let message = format!("detail must be messages, or calls for a single trace; got {other:?}");
             return Err(ApiError::bad_request(message));
         }
     };
@@ -56,7 +56,7 @@ pub(super) async fn message(State(api): State<Arc<UiApi>>, call: Call) -> Result
     if text.is_none() {
         session.partial().check_not_found()?;
     }
-    let text = text.ok_or_else(|| ApiError::not_found("this message is not stored"))?;
+    let text = text.ok_or_else(|| ApiError::not_found("message not found"))?;
     let body = json!({"text": text}).to_string();
     Ok(json_response(body.into_bytes(), session.is_partial()))
 }

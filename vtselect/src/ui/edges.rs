@@ -61,7 +61,7 @@ async fn start(
         }),
     };
     let Answer::Rows { parts, .. } = session.whole(plan).await? else {
-        return Err(QueryError::Storage("an answer without rows".to_owned()));
+        return Err(QueryError::Storage("the storage response has no rows".to_owned()));
     };
     let parts = parts.iter().filter_map(|part| match part {
         RowPart::Columns(rows) => Some(rows),

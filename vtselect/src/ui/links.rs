@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 /// What the web interface shows.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct UiConfig {
-    /// TOML file with links from spans and traces to logs and other systems, which the web interface shows. The file is read
-    /// again when it changes
+    /// TOML file that defines links in the web UI from spans and traces to logs and other systems. The file is reloaded when it
+    /// changes
     #[arg(long = "ui.config", value_name = "FILE")]
     pub ui_config: Option<PathBuf>,
 }
@@ -43,13 +43,13 @@ impl UiConfig {
         let Some(path) = self.ui_config.clone() else {
             return Ok(Reloaded::from(Vec::new()));
         };
-        Reloaded::watch("links of the web interface", vec![path.clone()], move || read(&path))
+        Reloaded::watch("web UI links", vec![path.clone()], move || read(&path))
     }
 }
 
 fn read(path: &Path) -> io::Result<Vec<Link>> {
     let bad =
-        |kind, reason: &dyn std::fmt::Display| io::Error::new(kind, format!("bad --ui.config {path:?}: {reason}"));
+        |kind, reason: &dyn std::fmt::Display| io::Error::new(kind, format!("invalid --ui.config {path:?}: {reason}"));
     let text = text::read(path).map_err(|error| bad(error.kind(), &error))?;
     parse(&text).map_err(|reason| bad(io::ErrorKind::InvalidData, &reason))
 }
@@ -73,7 +73,7 @@ fn parse(text: &str) -> Result<Vec<Link>, String> {
         }
         let (open, close) = (link.url.matches('{').count(), link.url.matches('}').count());
         if open != close {
-            return Err(of("url has a brace without its other one"));
+            return Err(of("url has an unmatched brace"));
         }
         if let Some(meant) = meant(&link.on, &["span", "trace"]) {
             return Err(of(&format!("on is {:?}; write {meant:?}", link.on)));
@@ -105,7 +105,7 @@ fn misspelt(place: &str) -> Option<String> {
     let is_time = matches(TIME);
     (!is_time && matches(LIKE_A_TIME)).then(|| {
         format!(
-            "url has {{{place}}}, which is no time; write it as {{start}}, {{start-5s}}, {{end+1m}} or {{start.ms}}"
+            "url has {{{place}}}, which is not a valid time placeholder; write it as {{start}}, {{start-5s}}, {{end+1m}} or {{start.ms}}"
         )
     })
 }

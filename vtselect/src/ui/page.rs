@@ -86,11 +86,7 @@ fn answer(place: &Place, path: &str, headers: &HeaderMap) -> Response {
 /// The page for the address `path` below its place.
 fn page(place: &Place, path: &str, headers: &HeaderMap) -> Response {
     let Some(pages) = &*place.pages else {
-        return (
-            StatusCode::NOT_FOUND,
-            "this program was built without the web interface\n",
-        )
-            .into_response();
+        return (StatusCode::NOT_FOUND, "this binary was built without the web UI\n").into_response();
     };
     let text = pages.at(path);
     let tag = files::tag(text.as_bytes());

@@ -168,7 +168,7 @@ fn refuse_other_sites(request: &Request) -> Result<(), ApiError> {
     match is_cross_site(request) {
         true => Err(ApiError::new(
             StatusCode::FORBIDDEN,
-            "pages of other sites may not sign anybody in or out",
+            "cross-site sign-in and sign-out requests are not allowed",
         )),
         false => Ok(()),
     }

@@ -146,17 +146,13 @@ fn of_copies(copies: &Copies) -> Option<Warning> {
     let (lost, unreadable, short) = (copies.lost.len(), copies.unreadable.len(), copies.short_slots().len());
     let (runbook, parts, what) = match (lost, unreadable, short) {
         (0, 0, 0) => return None,
-        (0, 0, parts) => ("VtUnderReplicated", parts, "have fewer copies than they should"),
-        (0, parts, _) => (
-            "VtPartialAnswers",
-            parts,
-            "cannot be read: no node that has them is in sync",
-        ),
-        (parts, _, _) => ("VtSpansLost", parts, "are on no node any more"),
+        (0, 0, parts) => ("VtUnderReplicated", parts, "are under-replicated"),
+        (0, parts, _) => ("VtPartialAnswers", parts, "cannot be read: no replica is in sync"),
+        (parts, _, _) => ("VtSpansLost", parts, "have lost all their replicas"),
     };
     let text = match parts {
-        1 => format!("spans of 1 slot {what}"),
-        _ => format!("spans of {parts} slots {what}"),
+        1 => format!("spans in 1 slot {what}"),
+        _ => format!("spans in {parts} slots {what}"),
     };
     Some(Warning { text, runbook })
 }
@@ -179,7 +175,8 @@ fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
             if is_admin {
                 format!("bucket {}: {error}", bucket.url)
             } else {
-                "the bucket has a problem, and queries of older data may fail; an admin sees the cause here".to_owned()
+                "object storage has a problem, and queries of older data may fail; an admin can see the cause here"
+                    .to_owned()
             }
         });
         let warnings = bucket.warnings.iter().filter(|_| is_admin).cloned();
@@ -213,15 +210,21 @@ fn of_node(node: &Node) -> Vec<Warning> {
         })
     };
     if !node.is_live {
-        warn("VtStorageNodeAway", "the node does not answer".to_owned());
+        warn("VtStorageNodeAway", "the node is not responding".to_owned());
     } else if !node.is_in_sync {
-        warn("VtOutOfSync", "the node misses spans, and fetches them".to_owned());
+        warn(
+            "VtOutOfSync",
+            "the node has stale replicas and is catching up".to_owned(),
+        );
     }
     let Some(store) = node.store else { return found };
     if store.is_read_only {
-        warn("VtReadOnly", "the disk is nearly full: no spans are taken".to_owned());
+        warn(
+            "VtReadOnly",
+            "the disk is nearly full: new spans are rejected".to_owned(),
+        );
     } else if let Some(days) = node.days_until_full.filter(|days| *days < SOON) {
-        warn("VtDiskFullSoon", format!("the disk is full in {days:.1} days"));
+        warn("VtDiskFullSoon", format!("the disk will be full in {days:.1} days"));
     }
     if store.damaged > 0 {
         warn(
@@ -288,8 +291,8 @@ mod tests {
         copies.lost = slots;
         let found = [short, unreadable, of_copies(&copies).unwrap()];
         let texts = found.each_ref().map(|warning| warning.text.as_str());
-        assert_eq!(texts[0], "spans of 1 slot have fewer copies than they should");
-        assert!(texts[1].contains("cannot be read") && texts[2].contains("no node any more"));
+        assert_eq!(texts[0], "spans in 1 slot are under-replicated");
+        assert!(texts[1].contains("cannot be read") && texts[2].contains("lost all their replicas"));
         assert_runbooks(&found);
     }
 }

@@ -148,8 +148,8 @@ async fn what_cannot_be_asked_is_said() {
         ("compare?a=1", "b is missing"),
         ("usual?duration=1s&before=1", "duration must be a number of nanoseconds"),
         ("spans?trace_id=1", "span_id is missing"),
-        ("spans?trace_id=1&trace_id=2&span_id=1", "at most 1"),
-        (&format!("outline?{many}"), "at most 100"),
+        ("spans?trace_id=1&trace_id=2&span_id=1", "the limit is 1 per request"),
+        (&format!("outline?{many}"), "the limit is 100 per request"),
         ("outline?trace_id=1&allow_partial_response=perhaps", "must be 1 or 0"),
     ] {
         let (status, answer) = ask(&format!("/select/ui/{path}")).await;

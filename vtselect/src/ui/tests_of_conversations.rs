@@ -271,7 +271,7 @@ async fn wrong_questions_are_told_what_is_wrong() {
         ("conversation?id=a&trace_id=1", "one of id and trace_id"),
         ("conversation?id=a&until=today", "until must be a number"),
         ("conversation?id=a&detail=calls", "detail must be"),
-        ("conversation?trace_id=1&until=1", "until goes with id"),
+        ("conversation?trace_id=1&until=1", "until is only valid with id"),
         ("conversation?trace_id=x", "trace_id: "),
         ("message?trace_id=1&span_id=1", "hash is missing"),
     ] {

@@ -20,7 +20,7 @@ pub(super) async fn unusual(State(api): State<Arc<UiApi>>, call: Call) -> Result
     if trace.is_none() {
         session.partial().check_not_found()?;
     }
-    let trace = trace.ok_or_else(|| ApiError::not_found("this trace is not stored"))?;
+    let trace = trace.ok_or_else(|| ApiError::not_found("trace not found"))?;
     let judged = reader.judge(trace).await?;
     let answer = json!({
         "causes": Value::from_iter(judged.causes.iter().map(|cause| cause_json(&judged.trace, cause))),

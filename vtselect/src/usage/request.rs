@@ -57,7 +57,10 @@ impl UsageRequest {
     /// With what is wrong with it.
     pub(super) fn of(params: &Params, now: UnixNanos) -> Result<Self, String> {
         if let Some(unknown) = params.names().find(|name| !KNOWN.contains(name)) {
-            return Err(format!("unknown parameter {unknown:?}: there are {}", KNOWN.join(", ")));
+            return Err(format!(
+                "unknown parameter {unknown:?}; valid parameters: {}",
+                KNOWN.join(", ")
+            ));
         }
         if let Some(twice) = KNOWN
             .iter()
@@ -72,7 +75,7 @@ impl UsageRequest {
             name => Dimension::Value(columns(name)?),
         };
         if by == Dimension::Tenant && params.has("where") {
-            return Err("where is about the spans of one tenant: take another by, such as service".to_owned());
+            return Err("where filters the spans of one tenant: use a different by, such as service".to_owned());
         }
         let mut request = Self {
             by_name: by_name.to_owned(),
@@ -101,7 +104,7 @@ impl UsageRequest {
             .map_or(least, |_| NANOS_PER_DAY);
         let end = self.end.or(step.map(|_| UnixNanos(now.0 + 1)));
         if self.start.zip(end).is_some_and(|(start, end)| start >= end) {
-            return Err("start has to be before the end".to_owned());
+            return Err("start must be before end".to_owned());
         }
         self.start = self.start.map(|start| UnixNanos(start.0 - start.0 % unit));
         self.end = end.map(|end| UnixNanos(end.0.div_ceil(unit).saturating_mul(unit)));
@@ -113,7 +116,8 @@ impl UsageRequest {
         let steps = (end.0 - start.0).div_ceil(step);
         if steps > MOST_STEPS || steps as usize * self.limit > MOST_POINTS {
             return Err(format!(
-                "{steps} steps are too many: there may be {MOST_STEPS}, and {MOST_POINTS} for all rows. Take a longer step"
+                "{steps} steps are too many: the limits are {MOST_STEPS} steps, and {MOST_POINTS} points across all rows. Use a larger \
+                 step"
             ));
         }
         self.times = (0..steps).map(|number| UnixNanos(start.0 + number * step)).collect();
@@ -159,7 +163,9 @@ fn columns(name: &str) -> Result<Vec<Column>, String> {
     Ok(match (name, name.split_once('.')) {
         ("service" | "service.name", _) => vec![Column::service()],
         ("operation", _) => vec![Column::Field(SpanField::Name)],
-        ("", _) | (_, Some(("" | "resource" | "span", ""))) => return Err(format!("{name:?} names no attribute")),
+        ("", _) | (_, Some(("" | "resource" | "span", ""))) => {
+            return Err(format!("{name:?} is not an attribute name"));
+        }
         ("tenant" | "key", _) => return Err(format!("write an attribute of this name as .{name}")),
         (_, Some(("resource", key))) => vec![Column::resource(key)],
         (_, Some(("span", key))) => vec![Column::span(key)],
@@ -171,7 +177,7 @@ fn columns(name: &str) -> Result<Vec<Column>, String> {
 /// What all `where=NAME=VALUE` say: each leaves the spans of the row that `by=NAME` has for this value.
 fn filter(params: &Params) -> Result<Filter, String> {
     if params.all("where").count() > MOST_CONDITIONS {
-        return Err(format!("where may be given {MOST_CONDITIONS} times"));
+        return Err(format!("where may be given at most {MOST_CONDITIONS} times"));
     }
     let mut of_spans = params.all("where").filter(|text| !text.starts_with(KEY));
     of_spans.try_fold(Filter::All, |all, text| {
@@ -191,7 +197,7 @@ fn key(params: &Params) -> Result<Option<String>, String> {
     let mut keys = params.all("where").filter_map(|text| text.strip_prefix(KEY));
     match (keys.next(), keys.next()) {
         (key, None) => Ok(key.map(str::to_owned)),
-        _ => Err("where may name one key".to_owned()),
+        _ => Err("where may specify at most one key".to_owned()),
     }
 }
 
@@ -207,7 +213,9 @@ fn time(params: &Params, name: &str) -> Result<Option<UnixNanos>, String> {
         .or_else(|| written(text))
         .or_else(|| written(&format!("{text}T00:00:00Z")));
     let why = || {
-        format!("{name} must be a day such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or seconds since 1970")
+        format!(
+            "{name} must be a date such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or a Unix timestamp in seconds"
+        )
     };
     found.map(Some).ok_or_else(why)
 }
@@ -221,7 +229,7 @@ fn step_of(text: &str, least: u64) -> Result<u64, String> {
         .filter(|step| *step > 0 && step % least == 0);
     step.ok_or_else(|| match least {
         HOUR => "step must be whole hours, such as 1h or 1d".to_owned(),
-        _ => "by tenant, step must be whole days, such as 1d".to_owned(),
+        _ => "with by=tenant, step must be whole days, such as 1d".to_owned(),
     })
 }
 

@@ -50,16 +50,16 @@ fn mistakes_are_named() {
     for (query, said) in [
         ("service=shop", "unknown parameter \"service\""),
         ("by=service&by=key", "by is given more than once"),
-        ("by=span.", "names no attribute"),
-        ("where=service=shop", "take another by"),
+        ("by=span.", "is not an attribute name"),
+        ("where=service=shop", "use a different by"),
         ("by=key&where=shop", "expected NAME=VALUE"),
         ("by=key&step=5m", "whole hours"),
         ("step=1h", "whole days"),
         ("step=0", "whole days"),
         ("by=key&step=1h&start=0", "steps are too many"),
-        ("start=20&end=10", "before the end"),
-        ("step=1d&start=2200-01-01", "before the end"),
-        ("start=1700000000000", "seconds since 1970"),
+        ("start=20&end=10", "before end"),
+        ("step=1d&start=2200-01-01", "before end"),
+        ("start=1700000000000", "Unix timestamp in seconds"),
         ("limit=0", "from 1 to"),
     ] {
         let error = read(query).unwrap_err();

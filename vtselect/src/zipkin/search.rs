@@ -113,7 +113,7 @@ fn whole(params: &Params, name: &str) -> Result<Option<u64>, ApiError> {
         Ok(number) => Ok(Some(number)),
         Err(_) => {
             let begins: String = text.chars().take(80).collect();
-            let why = format!("expected a whole number that is not negative, got {begins:?}");
+            let why = format!("expected a non-negative integer, got {begins:?}");
             Err(ApiError::malformed(name, why))
         }
     }

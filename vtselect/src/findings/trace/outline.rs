@@ -137,7 +137,7 @@ impl Outline {
     /// Without spans, and where one has a parent or a text that is not there.
     pub fn given(origin: UnixNanos, mut spans: Vec<OutlineSpan>, texts: OutlineTexts) -> Result<Self, String> {
         if spans.is_empty() {
-            return Err("there is no span".to_owned());
+            return Err("the trace has no spans".to_owned());
         }
         for (place, span) in spans.iter().enumerate() {
             let codes = [

@@ -94,7 +94,7 @@ impl TraceReader<'_> {
     async fn rows(self, range: TimeRange, filter: Filter, query: RowsQuery) -> Result<Vec<RowPart>, QueryError> {
         match self.answer(range, filter, Shape::Rows(query)).await? {
             Answer::Rows { parts, .. } => Ok(parts),
-            _ => Err(QueryError::Storage("an answer without rows".to_owned())),
+            _ => Err(QueryError::Storage("the storage response has no rows".to_owned())),
         }
     }
 
@@ -128,7 +128,7 @@ impl TraceReader<'_> {
         let by = by.into_iter().map(|column| GroupKey { column, bucket: None }).collect();
         match (self.answer(range, filter, Shape::Aggregate(AggregateQuery { by, functions }))).await? {
             Answer::Groups { groups, .. } => Ok(groups),
-            _ => Err(QueryError::Storage("an answer without groups".to_owned())),
+            _ => Err(QueryError::Storage("the storage response has no groups".to_owned())),
         }
     }
 }

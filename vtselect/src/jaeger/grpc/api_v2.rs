@@ -47,7 +47,7 @@ impl QueryService for Service {
 
     /// As over HTTP: everything is kept as long as the retention says.
     async fn archive_trace(&self, _: Request<GetTraceRequest>) -> Result<Response<ArchiveTraceResponse>, Status> {
-        Err(Status::unimplemented("there is no archive"))
+        Err(Status::unimplemented("archive storage is not configured"))
     }
 
     async fn find_traces(

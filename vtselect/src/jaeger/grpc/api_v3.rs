@@ -135,7 +135,7 @@ impl Service {
         if query.pagination.is_some() {
             // Whoever asks for pages takes an answer without a next one for all there is.
             return Err(Status::invalid_argument(
-                "pagination is not supported over gRPC: GET /api/v3/trace-summaries has pages",
+                "pagination is not supported over gRPC: use GET /api/v3/trace-summaries",
             ));
         }
         if query.start_time_min.is_none() || query.start_time_max.is_none() {

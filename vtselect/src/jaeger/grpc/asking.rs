@@ -65,7 +65,7 @@ impl Search<'_> {
             Ok(0) | Err(_) => DEFAULT_LIMIT.min(api.max_traces),
             Ok(depth) if depth <= api.max_traces => depth,
             Ok(depth) => {
-                let message = format!("search_depth {depth} is above --search.maxTraces={}", api.max_traces);
+                let message = format!("search_depth {depth} exceeds --search.maxTraces={}", api.max_traces);
                 return Err(Status::invalid_argument(message));
             }
         };
@@ -96,7 +96,7 @@ fn range(start: Option<Time>, end: Option<Time>) -> Result<TimeRange, Status> {
     match start <= end {
         true => Ok(TimeRange::new(start, end)),
         false => Err(Status::invalid_argument(
-            "the end of the time range is not after its start",
+            "the end of the time range must be after its start",
         )),
     }
 }
@@ -307,7 +307,7 @@ pub(super) fn trace_id(bytes: &[u8]) -> Result<TraceId, Status> {
         (8, (_, end)) => end.copy_from_slice(bytes),
         (16, _) => id.copy_from_slice(bytes),
         (other, _) => {
-            let message = format!("a trace id has 16 bytes, not {other}");
+            let message = format!("a trace id must be 16 bytes, got {other}");
             return Err(Status::invalid_argument(message));
         }
     }

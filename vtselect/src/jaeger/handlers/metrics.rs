@@ -257,7 +257,7 @@ fn windows(call: &Call) -> Result<Windows, ApiError> {
     );
     if lookback / step > MOST_STEPS {
         return Err(ApiError::bad_request(format!(
-            "unable to parse param 'step': it makes more than {MOST_STEPS} points"
+            "unable to parse param 'step': it results in more than {MOST_STEPS} points"
         )));
     }
     let steps = lookback / step;

@@ -68,6 +68,6 @@ impl FromStr for Position {
                 kind: SpanKind(kind.parse().ok()?),
             })
         };
-        read().ok_or("expected the nextPageToken of an earlier answer")
+        read().ok_or("expected the nextPageToken of an earlier response")
     }
 }

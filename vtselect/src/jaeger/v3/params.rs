@@ -67,7 +67,10 @@ pub(super) fn search(params: &Params, max_traces: usize) -> Result<Search, ApiEr
     let after = read(params, PAGE_TOKEN, str::parse)?;
     let depth = read(params, LIMIT, |text| limit(text, max_traces))?;
     if size.and(depth).is_some() {
-        return Err(malformed("query.searchDepth", "a page has a size in its place"));
+        return Err(malformed(
+            "query.searchDepth",
+            "it cannot be combined with pagination: use the page size instead",
+        ));
     }
     Ok(Search {
         range: range(params, FIRST_START, LAST_START)?,
@@ -143,9 +146,9 @@ fn time(text: &str) -> Result<UnixNanos, String> {
 fn limit(text: &str, max_traces: usize) -> Result<usize, String> {
     match text.parse::<usize>() {
         Ok(0) => Ok(DEFAULT_LIMIT.min(max_traces)),
-        Ok(limit) if limit > max_traces => Err(format!("{limit} is above --search.maxTraces={max_traces}")),
+        Ok(limit) if limit > max_traces => Err(format!("{limit} exceeds --search.maxTraces={max_traces}")),
         Ok(limit) => Ok(limit),
-        Err(_) => Err(format!("expected a whole number, got {:?}", cut(text))),
+        Err(_) => Err(format!("expected an integer, got {:?}", cut(text))),
     }
 }
 
@@ -249,8 +252,11 @@ mod tests {
                 "query.attributes=%7B%22a%22:1%7D",
                 "malformed parameter query.attributes",
             ),
-            ("query.pagination.pageSize=501", "501 is above --search.maxTraces"),
-            ("query.pagination.page_size=5&query.searchDepth=5", "a page has a size"),
+            ("query.pagination.pageSize=501", "501 exceeds --search.maxTraces"),
+            (
+                "query.pagination.page_size=5&query.searchDepth=5",
+                "use the page size instead",
+            ),
             ("query.pagination.pageToken=1_2", "expected the nextPageToken"),
             ("query.filter=%7B%22up%22:1%7D", "malformed parameter query.filter"),
         ] {
@@ -260,19 +266,16 @@ mod tests {
         for (query, message) in [
             (
                 "query.searchDepth=-1",
-                "malformed parameter query.searchDepth: expected a whole number",
+                "malformed parameter query.searchDepth: expected an integer",
             ),
             (
                 "query.num_traces=501",
-                "query.num_traces: 501 is above --search.maxTraces=500",
+                "query.num_traces: 501 exceeds --search.maxTraces=500",
             ),
             ("query.rawTraces=maybe", "query.rawTraces: expected true or false"),
-            ("query.attributes=%7B%22a%22:%22~(%22%7D", "bad regular expression"),
+            ("query.attributes=%7B%22a%22:%22~(%22%7D", "invalid regular expression"),
             ("query.filter=%7B%7D", "filter: operator \"\" is not supported"),
-            (
-                "query.filter=%7B%7D&query.serviceName=a",
-                "only one of both is possible",
-            ),
+            ("query.filter=%7B%7D&query.serviceName=a", "use one or the other"),
         ] {
             let error = read_search(&format!("{WINDOW}&{query}")).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");

@@ -16,7 +16,7 @@ pub(super) async fn search(State(api): State<Arc<JaegerApi>>, call: Call) -> Res
     let tenant = call.tenant()?;
     let search = params::search(&call.params, api.max_traces)?;
     if search.page.is_some() {
-        let why = "this answer has no place for a token: /api/v3/trace-summaries and /api/v3/spans have pages";
+        let why = "this endpoint does not support pagination: use /api/v3/trace-summaries or /api/v3/spans";
         return Err(params::malformed("query.pagination", why).into());
     }
     let form = Form::otlp(&api, search.raw);

@@ -62,7 +62,7 @@ impl QueryCall {
     pub(super) fn check_field(&self, field: &str) -> Result<(), ApiError> {
         match meant(field).filter(|_| self.query.pipes.is_empty()) {
             Some(meant) => Err(ApiError::bad_request(format!(
-                "expected a field of spans, found field={field}; write field={meant}"
+                "expected a span field, found field={field}; write field={meant}"
             ))),
             None => Ok(()),
         }
@@ -184,7 +184,8 @@ impl Call {
         match time {
             Some(time) => Ok(Some(time.ns)),
             None => Err(ApiError::bad_request(format!(
-                "cannot parse time {name:?}={text:?}: expected one such as 2026-12-20T15:48:00Z, 2026-12-20 or 5m, or seconds since 1970"
+                "cannot parse time {name:?}={text:?}: expected a value such as 2026-12-20T15:48:00Z, 2026-12-20 or 5m, or a Unix \
+                 timestamp in seconds"
             ))),
         }
     }
@@ -212,7 +213,7 @@ impl Call {
         match call.query.pipes.first() {
             None => Ok(call),
             Some(pipe) => Err(ApiError::bad_request(format!(
-                "the query must be a filter alone: leave out [{pipe}] and what follows, or say ignore_pipes=1"
+                "the query must be a filter without pipes: remove [{pipe}] and everything after it, or set ignore_pipes=1"
             ))),
         }
     }
@@ -235,7 +236,7 @@ impl Call {
                 self.get("end").unwrap_or_default(),
             );
             return Err(ApiError::bad_request(format!(
-                "end={to} comes before start={from}: there is no time between them"
+                "end={to} is before start={from}: the time range is empty"
             )));
         }
         let at = self.time("time")?.or(end).unwrap_or(self.now);

@@ -69,9 +69,7 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
         0 => DEPTH,
         depth if depth <= MAX_DEPTH => depth,
         _ => {
-            return Err(ApiError::bad_request(format!(
-                "depth: at most {MAX_DEPTH} steps are followed"
-            )));
+            return Err(ApiError::bad_request(format!("depth must be at most {MAX_DEPTH}")));
         }
     };
     api.answer(&call, None, move |engine, query| {

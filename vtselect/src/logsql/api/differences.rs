@@ -156,7 +156,7 @@ pub(super) fn selection(call: &Call, text: &str) -> Result<Query, ApiError> {
     let mut query = parse_typed_query(text, &ParseContext::at(call.now)).map_err(|error| bad(&error))?;
     query.adapt_to_spans().map_err(|error| bad(&error))?;
     match query.pipes.first() {
-        Some(pipe) => Err(bad(&format_args!("it is a filter alone: leave out [{pipe}]"))),
+        Some(pipe) => Err(bad(&format_args!("expected a filter without pipes: remove [{pipe}]"))),
         None => Ok(query),
     }
 }

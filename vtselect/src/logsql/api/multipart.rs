@@ -18,14 +18,14 @@ pub(super) fn fields(content_type: &str, body: &str) -> Result<Vec<(String, Stri
     };
     let mut fields = Vec::new();
     while !rest.starts_with("--") {
-        let (part, next) = rest.split_once(&delimiter).ok_or("a part of it is not closed")?;
+        let (part, next) = rest.split_once(&delimiter).ok_or("a part is not terminated")?;
         rest = next;
-        let (_, part) = part.split_once("\r\n").ok_or("a part of it has no header")?;
+        let (_, part) = part.split_once("\r\n").ok_or("a part has no header")?;
         let (header, value) = match part.strip_prefix("\r\n") {
             Some(value) => ("", value),
             None => part
                 .split_once("\r\n\r\n")
-                .ok_or("a part of it has no end of its header")?,
+                .ok_or("the header of a part is not terminated")?,
         };
         if let Some(name) = header.split("\r\n").find_map(name_in) {
             fields.push((name, value.to_owned()));

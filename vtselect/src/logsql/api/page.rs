@@ -77,7 +77,7 @@ impl FromStr for Cursor {
         match (listed, rank, trace) {
             (Ok(listed), Ok(rank), Ok(trace)) => Ok(Self(Some(PageStart { listed, rank, trace }))),
             _ => Err(format!(
-                "before must be what a list of traces says as \"next\"; got {text:?}"
+                "before must be the \"next\" value of an earlier trace list; got {text:?}"
             )),
         }
     }

@@ -79,7 +79,7 @@ async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiE
     };
     let partial = limits.is_partial();
     let response = match first {
-        None => Err(ApiError::internal("the query ended without an answer")),
+        None => Err(ApiError::internal("the query ended without a result")),
         Some(Chunk::Failed(error)) => Err(error),
         Some(Chunk::Last(bytes)) => {
             if count_lines(&bytes) <= header_lines {
@@ -107,7 +107,7 @@ fn table(call: &QueryCall) -> Result<Option<Table>, ApiError> {
     }
     let table = Table::of(&call.query);
     table.map(Some).ok_or_else(|| {
-        ApiError::bad_request("format=csv needs a query that says which columns there are; end it with `| fields a, b`")
+        ApiError::bad_request("format=csv requires a query with a fixed set of columns; end it with `| fields a, b`")
     })
 }
 

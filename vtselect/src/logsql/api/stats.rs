@@ -194,9 +194,7 @@ fn matrix(engine: &Engine, query: &Query, columns: &StatsColumns) -> Result<Stri
 
 /// A pipe such as `uniq` was in front of `stats`.
 fn no_time() -> ExecError {
-    ExecError::Invalid(
-        "the rows that `stats` gets have no `_time`: a pipe in front of it dropped or changed it".to_owned(),
-    )
+    ExecError::Invalid("the input rows of `stats` have no `_time`: an earlier pipe dropped or changed it".to_owned())
 }
 
 fn head(kind: &str, partial: bool) -> String {

@@ -54,7 +54,8 @@ async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError
     if !call.query.can_live_tail() {
         let query = &call.query;
         return Err(ApiError::bad_request(format!(
-            "the query [{query}] cannot be used in live tailing: it has a 'time_offset', or a pipe that needs all rows before it passes one"
+            "the query [{query}] cannot be used in live tailing: it has a 'time_offset', or a pipe that must read all rows before it \
+             returns any"
         )));
     }
     if let Some(pipe) = call.query.pipes.iter().find(|pipe| drops_time(pipe)) {

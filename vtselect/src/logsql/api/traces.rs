@@ -114,9 +114,7 @@ impl Wanted {
             Ok(0) => DEFAULT_LIMIT,
             Ok(limit) if limit <= MOST => limit,
             _ => {
-                return Err(ApiError::bad_request(format!(
-                    "limit: at most {MOST} traces are listed"
-                )));
+                return Err(ApiError::bad_request(format!("limit must be at most {MOST}")));
             }
         };
         let columns = Needed::Fields(call.all("column").into_iter().filter(|name| !name.is_empty()).collect());
@@ -356,7 +354,7 @@ mod tests {
             ("query=*&order=oldest", "newest or slowest"),
             ("query=*&limit=10001", "at most 10000"),
             ("query=*&before=x", "before must be"),
-            ("query=*|limit+5", "a filter alone"),
+            ("query=*|limit+5", "a filter without pipes"),
             ("query=*&column=event:event_attr:a", "index"),
         ] {
             let (status, answer) = ask(arguments).await;

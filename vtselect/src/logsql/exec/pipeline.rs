@@ -53,7 +53,7 @@ pub struct NoSubqueries;
 
 impl Subqueries for NoSubqueries {
     fn run(&self, _: &Query, _: &mut Out<'_>) -> Result<(), ExecError> {
-        Err(ExecError::Unsupported("a subquery at this place".to_owned()))
+        Err(ExecError::Unsupported("a subquery at this position".to_owned()))
     }
 }
 

@@ -22,6 +22,6 @@ pub fn add_genai_fields(rows: &mut Rows, spans: &[Span], prices: &Prices) {
 pub fn no_genai_field(name: &str) -> Option<String> {
     (name.starts_with(PREFIX) && Field::named(name).is_none()).then(|| {
         let known = Field::ALL.map(Field::name).join(", ");
-        format!("expected a field of spans, found '{name}'; write one of {known}")
+        format!("expected a span field, found '{name}'; write one of {known}")
     })
 }

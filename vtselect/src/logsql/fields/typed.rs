@@ -119,7 +119,7 @@ pub fn expected_instead(field: &str, typed: &str) -> Option<String> {
         Kind::Id(_) => return None,
         Kind::Number => "a number".to_owned(),
         Kind::Nanoseconds => "a duration, such as 100ms or 1.5s, or a range, such as range[5ms, 10ms]".to_owned(),
-        Kind::Time => "nanoseconds since 1970, or a time such as 2026-12-20T15:48:00Z".to_owned(),
+        Kind::Time => "a Unix timestamp in nanoseconds, or a time such as 2026-12-20T15:48:00Z".to_owned(),
         Kind::Names { names, .. } => {
             let names: Vec<&str> = names.iter().map(|(name, _)| *name).collect();
             format!("one of {}", names.join(", "))
@@ -128,7 +128,7 @@ pub fn expected_instead(field: &str, typed: &str) -> Option<String> {
 }
 
 /// What the status of a span is, for those who mean that of HTTP.
-pub const NOT_OF_HTTP: &str = "one of unset, ok, error: the status of HTTP is \"span_attr:http.response.status_code\"";
+pub const NOT_OF_HTTP: &str = "one of unset, ok, error (the HTTP status is \"span_attr:http.response.status_code\")";
 
 /// Whether a number that the status of a span is compared with is one of HTTP.
 pub fn is_of_http(field: &str, number: f64) -> bool {

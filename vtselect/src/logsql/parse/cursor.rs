@@ -256,7 +256,8 @@ impl<'q> Cursor<'q> {
         let shown: String = token.raw.chars().take(40).collect();
         if self.is_broken_quote() {
             return self.error(format!(
-                "expected {what}, found a string that is not closed or has a wrong escape after {shown}; put it in backquotes if it holds backslashes"
+                "expected {what}, found an unterminated string or an invalid escape after {shown}; use backquotes if the string \
+                 contains backslashes"
             ));
         }
         self.error(format!("expected {what}, found '{shown}'"))

@@ -152,7 +152,7 @@ pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> 
     }
     if field.is_none() && c.rows == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
         // Spans have no text that it could be found in.
-        let reason = format!("expected a field in front of an id; write trace_id:={text}");
+        let reason = format!("expected a field name before the id; write trace_id:={text}");
         let at = bytes_of(c.since(mark)).start;
         c.typo(mark, Typo::with_edit(reason, at..at, "trace_id:="));
     }

@@ -67,12 +67,12 @@ pub(super) fn in_value(tokens: &[Token<'_>]) -> Option<String> {
         .first()
         .filter(|next| first.kind == TokenKind::Quoted && !is_sign(next))?;
     let hint = if next.raw == "*" {
-        "put it into the quotes"
+        "move it inside the quotes"
     } else {
         "put a space between them"
     };
     Some(format!(
-        "expected nothing right behind a string in quotes, found '{}'; {hint}",
+        "unexpected '{}' directly after a quoted string; {hint}",
         text(rest)
     ))
 }

@@ -88,7 +88,7 @@ fn range(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
         let (mark, is_relative) = (c.mark(), c.is("now"));
         let (time, text) = time(c)?;
         if is_relative && !before && !after {
-            let reason = format!("expected a range of time, found the moment '{text}'; write _time:>={text}");
+            let reason = format!("expected a time range, found the timestamp '{text}'; write _time:>={text}");
             c.typo(mark, reason);
         }
         let open = i64::from(strict);

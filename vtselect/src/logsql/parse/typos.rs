@@ -97,7 +97,7 @@ fn comparison(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
     let (field, start) = as_meant(name_here(c, &name), start);
     let meant = format!("{field}:{sign}{start}");
     let reason = format!(
-        "expected a field with a colon, found '{name}' in front of a comparison; write {meant}{}",
+        "expected a field with a colon, found '{name}' before a comparison; write {meant}{}",
         text(rest)
     );
     Some(match first {
@@ -123,7 +123,7 @@ fn list(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
     let [name] = c.since(mark) else { return None };
     let field = is_field(c, &name.text).then(|| name_here(c, &name.text))?;
     let meant = format!("{}{field}:in", if negated { "!" } else { "" });
-    let reason = format!("expected a field with a colon in front of 'in'; write {meant}(...)");
+    let reason = format!("expected a field with a colon before 'in'; write {meant}(...)");
     let word = c.joined(usize::from(negated)).get(..1)?;
     Some(Typo::with_edit(reason, name.start..bytes_of(word).end, meant))
 }
@@ -224,7 +224,7 @@ pub(super) fn in_phrase_of(c: &mut Cursor<'_>, mark: Mark, field: &str) {
         _ => return,
     };
     let field = name_here(c, field);
-    let reason = format!("expected '~' in front of a regular expression, found '=~'; write {field}:~{value}");
+    let reason = format!("expected '~' before a regular expression, found '=~'; write {field}:~{value}");
     c.typo(mark, Typo::with_edit(reason, sign..sign + "=~".len(), "~"));
 }
 
@@ -242,7 +242,7 @@ pub(super) fn after_field(c: &Cursor<'_>, name: &str) -> Option<Typo> {
     }
     let field = Quoted(&meant(name)?).to_string();
     let reason = format!(
-        "expected a field of spans, found '{name}'; write {field}{}",
+        "expected a span field, found '{name}'; write {field}{}",
         text(c.joined(0))
     );
     let before = c.previous()?;
@@ -312,7 +312,7 @@ pub(super) fn without_field(c: &mut Cursor<'_>) {
     };
     if let Some((field, ..)) = comparison_before(c, end) {
         let (field, test, at) = (name_here(c, field) + ":", text(c.joined(0)), c.token().start);
-        let reason = format!("expected a field in front of '{test}'; write {field}{test}");
+        let reason = format!("expected a field before '{test}'; write {field}{test}");
         c.typo(mark, Typo::with_edit(reason, at..at, field));
     }
 }
@@ -341,7 +341,7 @@ pub(super) fn at_bar(c: &mut Cursor<'_>) {
     };
     c.typo(
         mark,
-        format!("expected a space around '|' in front of a pipe; for several values write {meant}"),
+        format!("expected spaces around '|' before a pipe; to match several values, write {meant}"),
     );
 }
 
@@ -426,7 +426,7 @@ pub(super) fn after_star(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
     let is_negated = c.before(mark).last().is_some_and(|sign| sign.raw.starts_with('!'));
     let sign = if is_negated { "!~" } else { "~" };
     let reason = format!(
-        "expected a value that ends with '*', found more behind it; write {}:{sign}{}",
+        "expected the value to end at '*', found more characters; write {}:{sign}{}",
         name_here(c, field),
         InQuotes(&regexp)
     );

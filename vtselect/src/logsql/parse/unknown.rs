@@ -46,7 +46,7 @@ fn no_field(name: &str) -> Option<String> {
     if let Some(reason) = no_genai_field(name) {
         return Some(reason);
     }
-    let reason = format!("expected a field of spans, found '{name}'");
+    let reason = format!("expected a span field, found '{name}'");
     match meant(name) {
         Some(field) => Some(format!("{reason}; write {}", Quoted(&field))),
         // Names with a colon begin with what has them, such as `span_attr`.

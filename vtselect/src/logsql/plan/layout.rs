@@ -112,8 +112,7 @@ impl Layout {
 pub(super) fn single(name: &str) -> Result<Field, ExecError> {
     match Field::of(name) {
         Field::AnyOf(_) => Err(ExecError::Invalid(format!(
-            "a span may have many values of {name:?}; only filters can ask for any of them, \
-             elsewhere the name needs the index of one, such as {:?}",
+            "a span can have several values of {name:?}; only filters can match any of them, so add an index here, such as {:?}",
             format!("{name}:0")
         ))),
         field => Ok(field),

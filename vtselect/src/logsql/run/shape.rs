@@ -24,7 +24,7 @@ impl Engine {
     /// # Errors
     /// Those of the plan, and of storage.
     pub fn whole(&self, plan: Plan) -> Result<(Answer, Account), ExecError> {
-        let mut account = Account::beside_pipes(self.limits(), "the answer of storage");
+        let mut account = Account::beside_pipes(self.limits(), "the storage response");
         let mut whole = Answer::empty_for(&plan);
         self.each_part(plan.clone(), Explain::default(), &mut |part| {
             account.grow(memory_bytes(&part))?;

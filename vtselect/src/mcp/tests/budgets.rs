@@ -119,7 +119,7 @@ async fn an_attribute_of_a_megabyte_is_cut_and_can_be_read_in_pieces() {
     let all = client
         .text("read_spans", json!({"trace_id": "1", "span_ids": ["1"]}))
         .await;
-    assert_eq!(all.matches("(cut, 524295 characters)").count(), 3, "{all}");
+    assert_eq!(all.matches("(truncated, 524295 characters)").count(), 3, "{all}");
     let near_end = json!({"trace_id": "1", "span_ids": ["1"], "attribute": "prompt.1", "offset": 521_000});
     let first = client.text("read_spans", near_end).await;
     let last = client.follow(&first).await.unwrap().text;
@@ -130,7 +130,7 @@ async fn an_attribute_of_a_megabyte_is_cut_and_can_be_read_in_pieces() {
     );
     assert_has(
         &client.text("list_attributes", json!({"name": "prompt.2"})).await,
-        &["(cut, "],
+        &["(truncated, "],
     );
 }
 
@@ -153,10 +153,7 @@ async fn a_huge_trace_breaks_no_budget() {
     let root = span((1, 1, 0), ("batch", "run"), (1, count + 10));
     let client = Client::new((2..=count).map(one).chain([root]).collect());
     let trace = client.text("explain_trace", json!({"trace_id": "1"})).await;
-    let repeated = format!(
-        "Repeated: \"batch\" \"SELECT row\" {} times one after the other",
-        count / 3
-    );
+    let repeated = format!("Repeated: \"batch\" \"SELECT row\" {} times sequentially", count / 3);
     assert!(trace.starts_with(&repeated), "{trace}");
     assert_has(&trace, &[&format!("{count} spans in 101 services"), "Next: read_spans"]);
     assert_has(&client.text("show_calls", json!({})).await, &["more)"]);

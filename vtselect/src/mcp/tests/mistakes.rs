@@ -81,7 +81,11 @@ async fn wrong_arguments_are_answered_with_the_right_ones() {
         ("find_traces", json!({"where": "{ } | rate()"}), "Result"),
         ("find_problems", json!({"service": "carts"}), "1 problem "),
         ("show_calls", json!({"service": "fronts"}), "2 connections"),
-        ("compare_spans", json!({"select": "duration > 1s"}), "No value"),
+        (
+            "compare_spans",
+            json!({"select": "duration > 1s"}),
+            "No attribute value",
+        ),
         ("measure", json!({"by": ["name", "span.costumer"]}), "Spans"),
         ("measure", json!({"step": "1s"}), "Spans"),
         ("list_attributes", json!({"name": "resource.customer"}), "3 values"),
@@ -106,7 +110,7 @@ async fn what_cannot_be_mended_is_named() {
         (
             "find_traces",
             json!({"limit": 31}),
-            "limit: expected a whole number from 1 to 30",
+            "limit: expected an integer from 1 to 30",
         ),
         ("find_traces", json!({"order": "oldest"}), "one of newest, slowest"),
         (
@@ -123,12 +127,12 @@ async fn what_cannot_be_mended_is_named() {
         (
             "find_problems",
             json!({"where": "{ } > { }"}),
-            "are for find_traces and measure",
+            "use find_traces or measure",
         ),
         (
             "find_problems",
             json!({"colour": "red"}),
-            "It has service, where, start, end",
+            "Valid arguments: service, where, start, end",
         ),
         (
             "measure",
@@ -138,7 +142,7 @@ async fn what_cannot_be_mended_is_named() {
         (
             "read_spans",
             json!({"trace_id": "1", "span_ids": "1", "offset": 5}),
-            "offset is of one text",
+            "offset applies to a single value",
         ),
     ] {
         let answer = shop.call(tool, arguments).await;
@@ -163,7 +167,7 @@ async fn nothing_is_an_answer_with_a_reason() {
         (
             "find_traces",
             json!({"where": "{ span.zzz = 1 }"}),
-            "None has this attribute.",
+            "No span has this attribute.",
         ),
         (
             "compare_spans",
@@ -173,12 +177,12 @@ async fn nothing_is_an_answer_with_a_reason() {
         (
             "measure",
             json!({"traceql": "{ } | sum_over_time(genai:cost)"}),
-            "gives no number",
+            "returns no value",
         ),
         (
             "measure",
             json!({"traceql": "{ kind = client && status = error } | rate()"}),
-            "gives 0 ",
+            "returns 0 ",
         ),
         ("measure", json!({"service": "billing"}), r#"values: "cart", "front""#),
     ] {
@@ -187,9 +191,9 @@ async fn nothing_is_an_answer_with_a_reason() {
     let today = shop.text("find_problems", json!({"start": "-1h"})).await;
     assert_has(
         &today,
-        &["no span at all", "The newest span began at 2023-11-14T22:59:31Z"],
+        &["There are no spans", "The newest span started at 2023-11-14T22:59:31Z"],
     );
     assert!(shop.follow(&today).await.unwrap().text.starts_with("1 problem"));
     let empty = Client::new(Vec::new()).text("show_calls", json!({})).await;
-    assert_has(&empty, &["Tenant 0:0 has none at any time"]);
+    assert_has(&empty, &["Tenant 0:0 has no spans at any time"]);
 }

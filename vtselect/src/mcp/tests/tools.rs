@@ -17,14 +17,14 @@ async fn the_faulty_version_is_named_by_each_of_three_calls() {
     assert_has(
         &problems,
         &[
-            r#"Set apart by resource.service.version = "2""#,
-            r#"suffer from it: "front" "POST /order""#,
+            r#"Distinguished by resource.service.version = "2""#,
+            r#"Affected callers: "front" "POST /order""#,
             r#"- 20x "cart" "load" (server): "KeyError" "no price for item 120""#,
             r#""cart" runs "2" since 2023-11-14T22:40:31Z"#,
         ],
     );
     let differences = shop.follow(&problems).await.unwrap().text;
-    assert_has(&differences, &[r#"- resource.service.version = "2": 100% against 0%"#]);
+    assert_has(&differences, &[r#"- resource.service.version = "2": 100% vs. 0%"#]);
     assert!(!differences.contains("customer"), "{differences}");
     let trace = shop.follow(&differences).await.unwrap().text;
     assert!(trace.starts_with(r#"First failure: "cart" "load""#), "{trace}");
@@ -70,8 +70,8 @@ async fn the_slow_query_is_named_first() {
     assert_has(
         &slow,
         &[
-            "the 1 selected span apart",
-            r#"- "cart" "SELECT items": 2s (calls: 1), against 10ms"#,
+            "distinguishes the 1 selected span from",
+            r#"- "cart" "SELECT items": 2s (calls: 1), vs. 10ms"#,
         ],
     );
 }
@@ -209,7 +209,7 @@ async fn trouble_that_has_become_usual_is_judged_by_the_time_before_it() {
     spans.remove(3 * 119);
     let shop = Client::new(spans);
     let by_itself = shop.text("explain_trace", json!({"trace_id": "77"})).await;
-    assert_has(&by_itself, &["No duration is unusual"]);
+    assert_has(&by_itself, &["No duration is anomalous"]);
     let slow = json!({"select": "{ duration > 1s }", "operation": "SELECT items", "start": "2023-11-14T22:20:00Z", "end": HOUR[1]});
     let trace = shop.follow(&shop.text("compare_spans", slow).await).await.unwrap().text;
     assert!(
@@ -231,7 +231,10 @@ async fn one_huge_trace_makes_no_difference() {
     let text = client.text("compare_spans", json!({"select": "failed"})).await;
     assert_has(
         &text,
-        &["No value of their own sets the 200 selected", "Left out: 1 trace"],
+        &[
+            "No attribute value significantly distinguishes the 200 selected",
+            "Excluded: 1 trace",
+        ],
     );
 }
 
@@ -260,7 +263,7 @@ async fn a_partial_answer_says_so_in_its_first_line() {
         ("find_traces", json!({})),
         ("explain_trace", json!({"trace_id": "ffff"})),
     ] {
-        assert!(shop.call(tool, arguments).await.text.starts_with("PARTIAL ANSWER"));
+        assert!(shop.call(tool, arguments).await.text.starts_with("PARTIAL RESULT"));
     }
 }
 

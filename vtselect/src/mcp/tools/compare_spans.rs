@@ -18,8 +18,8 @@ use serde_json::json;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "compare_spans",
-    description: "Why are some spans slow or failing? Lists the values (version, host, customer …) that are more frequent among the \
-        selected spans and in their traces than among the rest, and where their traces spend more time.",
+    description: "Why are some spans slow or failing? Lists attribute values (version, host, customer …) that are more frequent in the \
+     selected spans and their traces than in the rest, and where those traces spend more time.",
     parameters: &[
         Parameter::new(
             "select",
@@ -76,7 +76,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
     if found.spans.selection == 0 {
         let reason = match by_word {
             Some(Selected::Failed) => "failed",
-            Some(Selected::Slow) => "is slow for its operation, as far as operations have 20 spans to tell,",
+            Some(Selected::Slow) => "is slow for its operation (only operations with at least 20 spans are evaluated)",
             None => "is selected",
         };
         let none = format!("None of the {} {reason}", counted(found.spans.rest, "span"));
@@ -102,7 +102,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
 }
 
 fn with_words(mut refusal: Refusal) -> Refusal {
-    refusal.0.line("select is failed, slow, or a filter.");
+    refusal.0.line("select must be failed, slow, or a filter.");
     refusal
 }
 
@@ -113,7 +113,7 @@ impl Comparison<'_> {
         let mut report = Report::new(match (found.fields.is_empty(), rest) {
             (_, 0) => format!("There are {selected} and no others to compare them with {during}."),
             (true, _) => format!(
-                "No value of their own sets the {selected} apart from the {rest} others {during}, beyond what chance explains."
+                "No attribute value significantly distinguishes the {selected} from the {rest} others {during}."
             ),
             (false, _) => format!("More frequent among the {selected} than among the {rest} others {during}:"),
         });
@@ -125,7 +125,9 @@ impl Comparison<'_> {
         report.list(lines, found.fields.len(), 1_300);
         if found.huge_traces > 0 {
             let traces = counted(found.huge_traces, "trace");
-            report.line(format!("Left out: {traces} with far more of these spans than others."));
+            report.line(format!(
+                "Excluded: {traces} with far more of these spans than other traces."
+            ));
         }
         report
     }
@@ -137,7 +139,7 @@ impl Comparison<'_> {
         if !found.values.is_empty() {
             let (selected, rest) = (counted(found.selected, "trace"), found.rest);
             report.line(format!(
-                "In other spans of their traces (a sample of {selected} against {rest}):"
+                "In other spans of their traces (a sample of {selected} vs. {rest}):"
             ));
             report.list(found.values.iter().take(4).map(in_traces), found.values.len(), 650);
         }
@@ -163,14 +165,14 @@ impl Comparison<'_> {
         let (traces, time) = (counted(found.traces, "trace"), duration(found.time));
         let usual = if found.is_usual_before { "earlier" } else { "unselected" };
         report.line(format!(
-            "Where their time goes (mean of {traces} of {time}, against {} {usual}):",
+            "Time breakdown (mean of {traces} of {time}, vs. {} {usual}):",
             found.usual_traces
         ));
         let lines = found.operations.iter().take(3).map(|spent| {
             let [now, usual] =
                 [spent.now, spent.usual].map(|of| format!("{} (calls: {})", duration(of.time), number(of.calls)));
             format!(
-                "- {}: {now}, against {usual}",
+                "- {}: {now}, vs. {usual}",
                 service_and_name(&spent.service, &spent.name)
             )
         });
@@ -207,7 +209,7 @@ impl Comparison<'_> {
 fn field(column: &Column, values: &[FrequentValue]) -> String {
     let value = |of: &FrequentValue| {
         let (selected, rest) = (percent(of.selected.part()), percent(of.rest.part()));
-        format!("{}: {selected} against {rest}", words::value(&of.value, NAME_BYTES))
+        format!("{}: {selected} vs. {rest}", words::value(&of.value, NAME_BYTES))
     };
     let values: Vec<String> = values.iter().map(value).collect();
     format!("- {} = {}", words::attribute(&attribute_of(column)), values.join("; "))
@@ -219,7 +221,7 @@ fn in_traces(found: &TraceValue) -> String {
         also => format!(" and {also} more"),
     };
     format!(
-        "- in {}{also}, {} = {}: {} against {}",
+        "- in {}{also}, {} = {}: {} vs. {}",
         quoted(&found.service, NAME_BYTES),
         words::attribute(&attribute_of(&found.value.column)),
         words::value(&found.value.value, NAME_BYTES),

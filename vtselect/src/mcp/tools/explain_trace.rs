@@ -20,14 +20,14 @@ use std::sync::Arc;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "explain_trace",
-    description: "Explains one trace of any size: where its time went compared with what is usual, which error came first, which calls \
-        repeat. Use it instead of reading spans.",
+    description: "Explains one trace of any size: its time breakdown against the baseline, the first error, and repeated calls. Use it \
+     instead of reading spans.",
     parameters: &[
         TRACE_ID,
         Parameter::new(
             "usual_before",
             Takes::Text,
-            "When the trouble began: the hour before is what is usual. Default: the trace's start",
+            "Incident start: the hour before it is the baseline. Default: the trace's start",
         ),
     ],
     budget: 5_000,
@@ -77,9 +77,10 @@ pub(super) fn not_stored(inquiry: &Inquiry, id: TraceId) -> Refusal {
         return error.into();
     }
     let thinned = inquiry.wait(inquiry.session.why_missing(id));
-    let thinned = thinned.map(|why| format!(" And {why}.")).unwrap_or_default();
+    let thinned = thinned.map(|why| format!(" Also, {why}.")).unwrap_or_default();
     let refusal = Refusal::new(format!(
-        "Tenant {} has no trace {id}. It may be another tenant's, not sampled, not sent yet, or older than what is kept.{thinned}",
+        "Tenant {} has no trace {id}. It may belong to another tenant, be unsampled, not have been sent yet, or be past \
+         retention.{thinned}",
         inquiry.tenant
     ));
     refusal.next(&find_traces::TOOL, &json!({}))
@@ -111,7 +112,10 @@ fn run(inquiry: &Inquiry) -> Outcome {
     }
     report.line(overview(trace));
     if !judged.medians.is_empty() {
-        report.line(format!("Usual is the median of the hour before {}.", time(before)));
+        report.line(format!(
+            "Baseline (usually): the median of the hour before {}.",
+            time(before)
+        ));
     }
     tell_path(&mut report, &judged, &on_path);
     tell_failures(&mut report, trace)?;
@@ -197,8 +201,8 @@ fn cause(trace: &Explained, cause: &Cause) -> String {
 fn most_time(judged: &Judged, most: &Group) -> String {
     let trace = &*judged.trace;
     let verdict = match judged.medians.is_empty() {
-        true => "Too few earlier spans to tell what is usual.",
-        false => "No duration is unusual.",
+        true => "Too few earlier spans for a baseline.",
+        false => "No duration is anomalous.",
     };
     format!(
         "Most time goes to {}: {}, {} of the trace (span {}). {verdict}",
@@ -211,15 +215,15 @@ fn most_time(judged: &Judged, most: &Group) -> String {
 
 fn repeated(repeats: &Repeats) -> String {
     let how = if repeats.is_in_turn {
-        "one after the other"
+        "sequentially"
     } else {
-        "side by side"
+        "concurrently"
     };
     let (operation, total) = (
         service_and_name(&repeats.service, &repeats.name),
         duration(repeats.total),
     );
-    format!("{operation} {} times {how}, {total} together", repeats.members.len())
+    format!("{operation} {} times {how}, {total} in total", repeats.members.len())
 }
 
 fn waited(wait: &Wait) -> String {
@@ -229,13 +233,13 @@ fn waited(wait: &Wait) -> String {
     let other = match wait.other_end {
         OtherEnd::Parent => String::new(),
         OtherEnd::Producer(trace, _) => format!(", sent in trace {trace}"),
-        OtherEnd::Consumer(trace, _) => format!(", taken in trace {trace}"),
+        OtherEnd::Consumer(trace, _) => format!(", consumed in trace {trace}"),
     };
     let (consumer, waited) = (
         service_and_name(&wait.consumer.0, &wait.consumer.1),
         duration(wait.waited),
     );
-    format!("a message for {consumer} lay {waited} in its queue{usual}{other}")
+    format!("a message for {consumer} waited {waited} in its queue{usual}{other}")
 }
 
 fn details(span: &Span) -> String {
@@ -276,7 +280,7 @@ fn tell_path(report: &mut Report, judged: &Judged, on_path: &[Group]) {
     if on_path.is_empty() {
         return;
     }
-    report.line("Critical path, by own time without that of children:");
+    report.line("Critical path, by self time:");
     let lines = on_path.iter().take(ON_PATH).map(|group| {
         let span = &trace.outline.spans[group.span];
         let usual = judged.medians.get(&span.operation());
@@ -334,6 +338,6 @@ fn tell_the_rest(report: &mut Report, judged: &Judged) {
     }
     if let Some(shift) = trace.clocks.iter().max_by_key(|shift| shift.by.unsigned_abs()) {
         let (service, by) = (quoted(&shift.service, NAME_BYTES), duration(shift.by));
-        report.line(format!("Clocks differ: spans of {service} were moved by up to {by}."));
+        report.line(format!("Clock skew: spans of {service} were shifted by up to {by}."));
     }
 }

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "find_problems",
-    description: "Start here if something is slow or fails. Names the operations that got worse than in the hours before: since when, \
-        for which version, host or customer, and who suffers. Causes come first. Also lists errors and new versions.",
+    description: "Start here if something is slow or failing. Lists operations that got worse than in the preceding hours: since when, \
+     for which version, host or customer, and the affected callers. Causes come first. Also lists errors and new versions.",
     parameters: &[SERVICE, WHERE, START, END],
     budget: 4_000,
     answers: AnswerKind::Numbers,
@@ -80,21 +80,21 @@ fn unless_too_many<T>(found: Result<T, QueryError>) -> Result<Option<T>, QueryEr
 
 fn headline(found: &StandingOut, range: TimeRange) -> String {
     let lead = match found.findings.len() + found.more {
-        0 if found.judged == 0 => "Too few earlier spans to tell what is usual".to_owned(),
-        0 => "No operation is worse than usual".to_owned(),
+        0 if found.judged == 0 => "Too few earlier spans for a baseline".to_owned(),
+        0 => "No operation is worse than its baseline".to_owned(),
         count => counted(count, "problem"),
     };
     let unknown = match found.unknown {
         0 => String::new(),
-        unknown => format!(", {unknown} with too few spans for it"),
+        unknown => format!(", {unknown} with too few spans"),
     };
     let waits = if found.lacks_waits {
-        " Waits in queues were not looked at."
+        " Queue wait times were not checked."
     } else {
         ""
     };
     let (during, judged) = (during(range), counted(found.judged, "operation"));
-    format!("{lead} {during} ({judged} judged{unknown}).{waits}")
+    format!("{lead} {during} ({judged} evaluated{unknown}).{waits}")
 }
 
 fn tell_findings(report: &mut Report, found: &StandingOut) {
@@ -128,7 +128,7 @@ fn summary(finding: &Finding) -> String {
             number(usual)
         ),
         Symptom::Waiting => format!(
-            "gets its messages late: {affected} wait about {}, usually {}",
+            "receives messages late: {affected} wait about {}, usually {}",
             duration(now),
             duration(usual)
         ),
@@ -139,8 +139,8 @@ fn summary(finding: &Finding) -> String {
     });
     let until = finding
         .until
-        .map_or("ongoing".to_owned(), |at| format!("over at {}", time(at)));
-    let doubt = if finding.is_sure { "" } else { " May be chance." };
+        .map_or("ongoing".to_owned(), |at| format!("ended at {}", time(at)));
+    let doubt = if finding.is_sure { "" } else { " Low confidence." };
     let (operation, since) = (words::operation(&finding.operation), time(finding.since));
     format!("{operation}{within} {what}. Since {since}, {until}.{doubt}")
 }
@@ -163,7 +163,7 @@ fn details(finding: &Finding) -> Vec<String> {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        lines.push(format!("Callers that suffer from it: {}{more}", named.join(", ")));
+        lines.push(format!("Affected callers: {}{more}", named.join(", ")));
     }
     lines.extend(
         finding
@@ -176,7 +176,7 @@ fn details(finding: &Finding) -> Vec<String> {
 fn telling(telling: &Telling) -> String {
     let values: Vec<String> = telling.values.iter().map(|of| words::value(of, NAME_BYTES)).collect();
     format!(
-        "Set apart by {} = {}: {} of the affected spans, {} of other or earlier ones",
+        "Distinguished by {} = {}: {} of the affected spans, {} of other or earlier ones",
         words::attribute(&attribute_of(&telling.column)),
         values.join(" or "),
         percent(telling.affected.part()),
@@ -186,7 +186,7 @@ fn telling(telling: &Telling) -> String {
 
 fn tell_errors(report: &mut Report, errors: Option<&Errors>) {
     let errors = match errors {
-        None => return report.line("Errors: their messages are too many to be grouped. Ask about one service."),
+        None => return report.line("Errors: too many distinct messages to group. Filter by one service."),
         Some(errors) if errors.spans == 0 => return report.line("No span failed."),
         Some(errors) => errors,
     };

@@ -16,7 +16,7 @@ use common::value::AttrValue;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "find_traces",
-    description: "Finds example traces that have a span with all the conditions, one line each.",
+    description: "Finds example traces with a span that matches all conditions, one line each.",
     parameters: &[
         SERVICE,
         OPERATION,
@@ -57,7 +57,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
     let among = (inquiry.tenant, selection.range);
     let mut found = inquiry.wait(summaries(inquiry.session.clone(), among, query, wanted))?;
     let Some(example) = found.first().map(|trace| trace.trace_id) else {
-        return nothing::explain(inquiry, &selection, Vec::new(), "No trace is found");
+        return nothing::explain(inquiry, &selection, Vec::new(), "No traces found");
     };
     let during = during(selection.range);
     let mut report = Report::new(match found.len() > limit {

@@ -22,11 +22,11 @@ use std::collections::BTreeMap;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "list_attributes",
-    description: "Names of attributes or, with name, its most frequent values (resource.service.name lists the services, name the \
-        operations). Ask before you filter by something that you have not seen.",
+    description: "Lists attribute names or, with name, its top values (resource.service.name lists services, name lists operations). \
+     Call it before you filter by something you have not seen.",
     parameters: &[
         Parameter::new("name", Takes::Text, ""),
-        Parameter::new("match", Takes::Text, "Only names or texts that contain this"),
+        Parameter::new("match", Takes::Text, "Only names or values containing this"),
         SERVICE,
         WHERE,
         START,
@@ -122,7 +122,7 @@ fn list_names(inquiry: &Inquiry, selection: &Selection) -> Outcome {
         return nothing::explain(inquiry, selection, Vec::new(), "The spans have no such attribute");
     };
     let (all, during) = (counted(names.len(), "attribute"), during(selection.range));
-    let mut report = Report::new(format!("{all} {during}, with their numbers of spans:"));
+    let mut report = Report::new(format!("{all} {during}, with span counts:"));
     let lines = names
         .iter()
         .map(|(name, spans)| format!("{} {spans}", words::attribute(name)));
@@ -157,7 +157,7 @@ fn list_values(inquiry: &Inquiry, selection: Selection, attribute: &Attribute) -
         false => counted(values.len(), "value"),
     };
     let mut report = Report::new(format!(
-        "{which} of {name} {}, with their numbers of spans:",
+        "{which} of {name} {}, with span counts:",
         during(selection.range)
     ));
     let line = |(value, spans): &(AttrValue, u64)| format!("{} {spans}", label_value(attribute, value, VALUE_BYTES));
@@ -182,7 +182,7 @@ pub(super) fn refuse_unknown(
     };
     let [name, other] = [attribute, &meant].map(words::attribute);
     let refusal = Refusal(Report::new(format!(
-        "No span has {name} {}; there is {other}.",
+        "No span has {name} {}; did you mean {other}?",
         during(range)
     )));
     Err(inquiry.mended(refusal, changes(meant.to_string())))

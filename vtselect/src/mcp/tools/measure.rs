@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "measure",
-    description: "Counts spans, or gives their share of errors or their durations; by attributes, and over time with step.",
+    description: "Returns span counts, error rates or durations, grouped by attributes, and as a time series with step.",
     parameters: &[
         Parameter::new("what", Takes::Choice(&["count", "errors", "duration"]), ""),
         Parameter::new("by", Takes::Texts(2), "[\"resource.service.name\", \"name\"]"),
@@ -34,7 +34,8 @@ pub(in super::super) static TOOL: Tool = Tool {
         Parameter::new(
             "traceql",
             Takes::Text,
-            "Instead of what, by and filters: { kind = server } | max_over_time(duration) by (name), or for calls of language models { } | sum_over_time(genai:cost) by (genai:model)",
+            "Instead of what, by and filters: { kind = server } | max_over_time(duration) by (name), or for LLM calls { } | \
+             sum_over_time(genai:cost) by (genai:model)",
         ),
         START,
         END,
@@ -108,7 +109,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
     let mut table = Table::default();
     table.add(ask(&selection, Function::CountOverTime)?, 0);
     if table.is_empty() {
-        return nothing::explain(inquiry, &selection, Vec::new(), "No span is left by the query");
+        return nothing::explain(inquiry, &selection, Vec::new(), "No span matches the query");
     }
     let field = |name| Attribute::intrinsic(name).unwrap_or_else(|| Attribute::unscoped(name));
     let measured = match inquiry.arguments.text("what") {
@@ -159,13 +160,14 @@ fn of_query(inquiry: &Inquiry, selection: &Selection, intervals: Intervals, text
     let mut others = ["what", "by", "service", "operation", "where"].into_iter();
     if let Some(other) = others.find(|name| inquiry.arguments.has(name)) {
         return Err(Refusal::new(format!(
-            "Give either traceql or {other}: the query says it all, as in {EXAMPLE}"
+            "Specify either traceql or {other}, not both: put everything in the query, as in {EXAMPLE}"
         )));
     }
     let query = parse(text).map_err(|error| error.to_string()).and_then(of_numbers);
     let query = query.map_err(|reason| {
         let refusal = Refusal::new(format!(
-            "traceql: {reason}. A query is a filter, a function and maybe by: {EXAMPLE}. The time is given by start, end and step."
+            "traceql: {reason}. A query consists of a filter, a function and an optional by: {EXAMPLE}. Set the time range with start, \
+             end and step."
         ));
         match corrected_metrics(text) {
             Some(meant) => inquiry.mended(refusal, json!({"traceql": meant})),
@@ -178,8 +180,8 @@ fn of_query(inquiry: &Inquiry, selection: &Selection, intervals: Intervals, text
         // A cost that nobody knows is not 0.
         let mut numbers = table.rows.values().flat_map(|row| &row.columns[0]);
         let result = match numbers.any(|number| !number.is_nan()) {
-            true => "The query gives 0",
-            false => "The query gives no number, as no span has what it measures,",
+            true => "The query returns 0",
+            false => "The query returns no value, because no span has the measured field,",
         };
         return nothing::explain(inquiry, selection, conditions, result);
     }
@@ -188,12 +190,12 @@ fn of_query(inquiry: &Inquiry, selection: &Selection, intervals: Intervals, text
 
 fn of_numbers(query: Query) -> Result<Query, String> {
     match &query.body {
-        Body::Traces(_) => Err("it has no function over time".to_owned()),
+        Body::Traces(_) => Err("the query has no metrics function".to_owned()),
         // That is TraceQL, but groups nothing.
         Body::Metrics(Metrics::Of { stages, by, .. })
             if by.is_empty() && matches!(stages.last(), Some(Stage::GroupBy(_))) =>
         {
-            Err("by stands behind the function".to_owned())
+            Err("by must come after the function".to_owned())
         }
         Body::Metrics(_) => Ok(query),
     }
@@ -289,7 +291,7 @@ impl Table {
     fn report(&mut self, measured: Measured, intervals: Intervals, inquiry: &Inquiry) -> Report {
         let (what, by) = match measured {
             Measured::Count => ("Spans", 0),
-            Measured::Errors => ("Share of spans that failed", 1),
+            Measured::Errors => ("Error rate", 1),
             Measured::Durations => ("Durations as p50/p95/p99", 2),
             Measured::Query => ("Result (durations are seconds, rates are per second)", 0),
         };
@@ -299,7 +301,7 @@ impl Table {
         let steps = match (has_steps, range.end > inquiry.now) {
             (false, _) => "",
             (true, false) => ", by the start of each step",
-            (true, true) => ", by the start of each step (the last is not over)",
+            (true, true) => ", by the start of each step (the last is incomplete)",
         };
         let mut report = Report::new(format!("{what} {}{steps}:", during(range)));
         let lines = self.rows.values().take(ROWS).map(|row| {
@@ -323,7 +325,7 @@ impl Table {
         report.list(lines, self.rows.len(), 2_500);
         if self.is_cut {
             report.line(format!(
-                "There are more than {SERIES} series: those with the smallest numbers were left out."
+                "There are more than {SERIES} series: those with the smallest values are omitted."
             ));
         }
         report

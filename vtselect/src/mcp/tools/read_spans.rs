@@ -15,16 +15,16 @@ use serde_json::{Value, json};
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "read_spans",
-    description: "Attributes and events of a few spans, after explain_trace has named them. Long texts are cut.",
+    description: "Returns attributes and events of a few spans named by explain_trace. Long values are truncated.",
     parameters: &[
         TRACE_ID,
         Parameter::new("span_ids", Takes::Texts(10), "").required(),
         Parameter::new(
             "attribute",
             Takes::Text,
-            "Only this one, at length: event.exception.stacktrace",
+            "Read only this one: event.exception.stacktrace",
         ),
-        Parameter::new("offset", Takes::Number(0, 1 << 30), "Characters of it to skip"),
+        Parameter::new("offset", Takes::Number(0, 1 << 30), "Characters to skip"),
     ],
     budget: 6_000,
     answers: AnswerKind::Traces,
@@ -44,7 +44,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
     let attribute = inquiry.arguments.text("attribute").map(str::trim);
     if attribute.is_none() && inquiry.arguments.has("offset") {
         return Err(Refusal::new(
-            "offset is of one text: name it by the argument attribute.",
+            "offset applies to a single value: select it with the attribute argument.",
         ));
     }
     let mut spans = inquiry.wait(inquiry.traces().spans_by_id(trace, &ids))?;
@@ -120,7 +120,7 @@ fn entries<'s>(span: &'s Span, same_resource: Option<SpanId>) -> Vec<Entry<'s>> 
         entries.extend(of(Scope::Link, &link.attributes));
     }
     match same_resource {
-        Some(id) => entries.push(Entry::Plain(format!("resource as of span {id}"))),
+        Some(id) => entries.push(Entry::Plain(format!("same resource as span {id}"))),
         None => entries.extend(of(Scope::Resource, &span.resource.attributes)),
     }
     entries.extend(of(Scope::Instrumentation, &span.scope.attributes));

@@ -16,11 +16,11 @@ use serde_json::json;
 
 pub(in super::super) static TOOL: Tool = Tool {
     name: "show_calls",
-    description: "Who calls a service and whom it calls, databases and queues included, with failures and durations. Without a service: \
-        all calls.",
+    description: "Lists a service's callers and dependencies, including databases and queues, with errors and durations. Without a \
+     service: all calls.",
     parameters: &[
         SERVICE,
-        Parameter::new("depth", Takes::Number(1, 10), "Steps from the service. Default: 1"),
+        Parameter::new("depth", Takes::Number(1, 10), "Hops from the service. Default: 1"),
         START,
         END,
     ],
@@ -56,7 +56,7 @@ fn run(inquiry: &Inquiry) -> Outcome {
         );
     };
     let mut report = Report::new(format!(
-        "{} {}, those with most failures and most time first:",
+        "{} {}, sorted by failures and total time:",
         counted(edges.len(), "connection"),
         during(selection.range)
     ));
@@ -86,14 +86,14 @@ fn run(inquiry: &Inquiry) -> Outcome {
 fn line(edge: &ServiceEdge) -> String {
     let connection = match edge.connection {
         Connection::Direct => "",
-        Connection::Messaging | Connection::Linked => " (by a queue)",
+        Connection::Messaging | Connection::Linked => " (via a queue)",
         Connection::Database => " (database)",
         Connection::FromOutside => " (from outside)",
-        Connection::ToOutside => " (records no spans)",
+        Connection::ToOutside => " (not instrumented)",
     };
     let waits = edge
         .wait_at(0.95)
-        .map(|wait| format!(", messages wait p95 {}", duration(wait)));
+        .map(|wait| format!(", queue wait p95 {}", duration(wait)));
     let unanswered = edge
         .address
         .as_ref()

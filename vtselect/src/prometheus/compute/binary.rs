@@ -16,13 +16,15 @@ pub(super) fn binary(binary: &Binary, left: Value, right: Value) -> Result<Value
     Ok(match (left, right) {
         (Value::Scalar(left), Value::Scalar(right)) => {
             if matches!(how, Operator::Compare { is_bool: false, .. }) {
-                return Err(ApiError::bad_request("comparisons between numbers need `bool`"));
+                return Err(ApiError::bad_request("comparisons between scalars require `bool`"));
             }
             let values = left.into_iter().zip(right);
             Value::Scalar(values.map(|(a, b)| how.of(a, b, a).unwrap_or(f64::NAN)).collect())
         }
         (Value::Vector(_), Value::Scalar(_)) | (Value::Scalar(_), Value::Vector(_)) if how.is_of_sets() => {
-            return Err(ApiError::bad_request("and, or and unless are for series only"));
+            return Err(ApiError::bad_request(
+                "and, or and unless require instant vectors on both sides",
+            ));
         }
         (Value::Vector(left), Value::Scalar(right)) => {
             let with = |number: usize, value: f64| how.of(value, right.get(number).copied()?, value);
@@ -78,7 +80,7 @@ fn matched(
     for one in ones {
         if known.insert(signature(&binary.matching, &one.labels), one).is_some() {
             return Err(ApiError::bad_request(
-                "several series of one side match the same one of the other: name labels with on() or ignoring()",
+                "several series on one side match the same series on the other: specify labels with on() or ignoring()",
             ));
         }
     }
@@ -89,7 +91,7 @@ fn matched(
         let Some(one) = known.get(&key) else { continue };
         if taken.is_none() && !used.insert(key.clone()) {
             return Err(ApiError::bad_request(
-                "several series match the same one: say so with group_left() or group_right()",
+                "many-to-one matching must be explicit: use group_left() or group_right()",
             ));
         }
         let mut labels = series.labels.clone();
@@ -104,7 +106,7 @@ fn matched(
         }
         if taken.is_some() && !results.insert(labels.clone()) {
             return Err(ApiError::bad_request(
-                "several series would become one: group_left() and group_right() take labels that tell them apart",
+                "several result series would have the same labels: give group_left() or group_right() labels that distinguish them",
             ));
         }
         let series = Series { labels, ..series };

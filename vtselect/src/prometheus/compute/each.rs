@@ -13,7 +13,7 @@ const DAY: i64 = 86_400;
 pub(super) fn each(how: Each, value: Value, with: Vec<Value>, steps: &Steps) -> Result<Value, ApiError> {
     let numbers = with.into_iter().map(|value| match value {
         Value::Scalar(numbers) => Ok(numbers),
-        Value::Vector(_) => Err(ApiError::bad_request("expected a number, got series")),
+        Value::Vector(_) => Err(ApiError::bad_request("expected a scalar, got an instant vector")),
     });
     let numbers: Vec<Vec<f64>> = numbers.collect::<Result<_, _>>()?;
     let change = |step: usize, value: f64| {

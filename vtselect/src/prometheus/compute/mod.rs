@@ -54,7 +54,7 @@ pub(super) fn compute(
         }
         Term::Vector(number) => match of(number)? {
             Value::Scalar(values) => Value::Vector(vec![without_labels(values.into_iter().map(Some))]),
-            Value::Vector(_) => return Err(ApiError::bad_request("vector() takes a number")),
+            Value::Vector(_) => return Err(ApiError::bad_request("vector() requires a scalar")),
         },
         Term::Scalar(series) => scalar(&vector(of(series)?)?, steps.count),
         Term::Relabelled(how, inner) => Value::Vector(relabel::relabelled(how, vector(of(inner)?)?)?),
@@ -74,7 +74,7 @@ pub(super) fn compute(
 fn vector(value: Value) -> Result<Vec<Series>, ApiError> {
     match value {
         Value::Vector(series) => Ok(series),
-        Value::Scalar(_) => Err(ApiError::bad_request("expected series, got a number")),
+        Value::Scalar(_) => Err(ApiError::bad_request("expected an instant vector, got a scalar")),
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn relabelled(how: &Relabel, mut series: Vec<Series>) -> Result<Vec<S
         how.change(&mut series.labels);
         if !known.insert(series.labels.clone()) {
             return Err(ApiError::bad_request(
-                "several series would have the same labels: sum them up, or keep a label that tells them apart",
+                "several series would have the same labels: aggregate them, or keep a label that distinguishes them",
             ));
         }
     }

@@ -307,8 +307,8 @@ fn subqueries_look_at_full_steps_of_their_own() {
     }
     for (wrong, part) in [
         ("max_over_time(vector(1)[10y:1s] @ 1755849600)", "larger step"),
-        ("vector(1)[1h:]", "function over time"),
-        ("max_over_time(calls[5m])", "not served"),
+        ("vector(1)[1h:]", "range function"),
+        ("max_over_time(calls[5m])", "not supported"),
         ("rate(vector(1)[5m:])", "sum_over_time"),
     ] {
         let error = of(wrong).unwrap_err().to_string();

@@ -22,7 +22,7 @@ const LOOKBACK: Duration = Duration::from_secs(3_600);
 const MOST_STEPS: u64 = 11_000;
 
 const TOO_MANY_LINKS: &str =
-    "there are more links of messages than --search.maxLinks: the busiest services' numbers are estimated";
+    "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated";
 
 /// A query at one point in time, by default now.
 pub(in super::super) async fn query(State(api): State<Arc<PrometheusApi>>, call: Call) -> Result<Response, ApiError> {
@@ -50,7 +50,7 @@ pub(in super::super) async fn query_range(
 fn ahead(steps: &Steps) -> Option<&'static str> {
     const MOST: Duration = Duration::from_secs(86_400);
     let is_ahead = steps.first > UnixNanos::now().saturating_add(MOST);
-    is_ahead.then_some("the time lies in the future: there are no spans yet")
+    is_ahead.then_some("the time is in the future: there are no spans yet")
 }
 
 fn lookback(call: &Call) -> Result<Duration, ApiError> {
@@ -67,7 +67,7 @@ fn steps(call: &Call) -> Result<Steps, ApiError> {
     let step = call.duration("step")?.ok_or_else(missing)?;
     let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);
     let Some(length) = end.0.checked_sub(first.0) else {
-        return Err(ApiError::bad_request("end comes before start"));
+        return Err(ApiError::bad_request("end is before start"));
     };
     if length / step > MOST_STEPS {
         return Err(ApiError::bad_request(format!(

@@ -70,5 +70,5 @@ pub(in super::super) async fn build_info() -> Response {
 }
 
 pub(in super::super) async fn no_page() -> ApiError {
-    ApiError::not_found("no such call: see docs/query/span-metrics.md for what is served")
+    ApiError::not_found("unsupported endpoint: see docs/query/span-metrics.md for the supported ones")
 }

@@ -128,7 +128,7 @@ fn texts(of: &[&Expr]) -> Result<Vec<String>, ApiError> {
 
 fn replace(label: &Expr, with: &Expr, from: &Expr, pattern: &Expr) -> Result<Relabel, ApiError> {
     let pattern = text(pattern)?;
-    let wrong = |error| ApiError::bad_request(format!("bad regular expression {pattern:?}: {error}"));
+    let wrong = |error| ApiError::bad_request(format!("invalid regular expression {pattern:?}: {error}"));
     Ok(Relabel::Replace {
         label: label_name(label)?,
         with: text(with)?.to_owned(),

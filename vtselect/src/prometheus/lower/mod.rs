@@ -106,13 +106,15 @@ impl Lowering {
                 Vec::new(),
             )),
             Expr::VectorSelector(selector) => self.select(selector, self.steps.lookback, Scale::Latest, keep),
-            Expr::MatrixSelector(_) => Err(ApiError::bad_request("a range needs rate() or increase() around it")),
+            Expr::MatrixSelector(_) => Err(ApiError::bad_request(
+                "a range vector must be wrapped in rate() or increase()",
+            )),
             Expr::Call(call) => self.call(call, keep),
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, keep),
             Expr::Binary(binary) => self.binary(binary, keep),
-            Expr::StringLiteral(_) => Err(ApiError::not_served("a text as a result")),
+            Expr::StringLiteral(_) => Err(ApiError::not_served("a string result")),
             Expr::Subquery(_) => Err(ApiError::bad_request(
-                "a subquery needs a function over time around it, such as max_over_time()",
+                "a subquery must be wrapped in a range function, such as max_over_time()",
             )),
             Expr::Extension(_) => Err(ApiError::not_served("this expression")),
         };
@@ -126,11 +128,11 @@ impl Lowering {
             Ok(number(aggregate.param.as_deref().ok_or_else(missing)?)?.max(0.0) as usize)
         };
         let share = || -> Result<f64, ApiError> {
-            let missing = || ApiError::bad_request("quantile() needs a share, such as 0.95");
+            let missing = || ApiError::bad_request("quantile() requires a quantile, such as 0.95");
             number(aggregate.param.as_deref().ok_or_else(missing)?)
         };
         let label = || -> Result<String, ApiError> {
-            let missing = || ApiError::bad_request("count_values() needs the name of a label");
+            let missing = || ApiError::bad_request("count_values() requires a label name");
             label_name(aggregate.param.as_deref().ok_or_else(missing)?)
         };
         let how = match aggregate.op.id() {
@@ -243,7 +245,7 @@ fn number(query: &Expr) -> Result<f64, ApiError> {
 fn text(query: &Expr) -> Result<&str, ApiError> {
     match bare(query) {
         Expr::StringLiteral(text) => Ok(&text.val),
-        other => Err(ApiError::bad_request(format!("expected a text, got {other}"))),
+        other => Err(ApiError::bad_request(format!("expected a string, got {other}"))),
     }
 }
 

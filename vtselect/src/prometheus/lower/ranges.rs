@@ -34,7 +34,7 @@ impl Lowering {
                 let is_histogram = matches!(metric.number, Number::Buckets(_));
                 if matches!(scale, Scale::Quantile(_)) && !is_histogram {
                     return Err(ApiError::bad_request(format!(
-                        "{} is no histogram's _bucket",
+                        "{} is not the _bucket series of a histogram",
                         metric.name
                     )));
                 }
@@ -96,7 +96,8 @@ impl Lowering {
         match bare(range) {
             Expr::MatrixSelector(range) => self.select(&range.vs, range.range, scale, keep),
             _ => Err(ApiError::bad_request(
-                "rate() and increase() of a subquery are not served: numbers of spans are no counters. sum_over_time() adds them up",
+                "rate() and increase() of a subquery are not supported, because span counts are not counters: use sum_over_time() to \
+                 add them up",
             )),
         }
     }
@@ -115,8 +116,8 @@ impl Lowering {
                 Ok(Term::Each(Each::Sign, Box::new(of), Vec::new()))
             }
             (metric, _) => Err(ApiError::bad_request(format!(
-                "a function of the samples of {metric} is not served: spans have none. Take a subquery of rates, as in \
-                 max_over_time(rate(…[5m])[1h:1m])"
+                "functions over the raw samples of {metric} are not supported, because span metrics have no stored samples. Use a \
+                 subquery of rates, as in max_over_time(rate(…[5m])[1h:1m])"
             ))),
         }
     }
@@ -142,7 +143,7 @@ impl Lowering {
             let more = last.saturating_sub(first) / step;
             if more >= MOST_SUBQUERY_STEPS {
                 return Err(ApiError::bad_request(format!(
-                    "a subquery has more than {MOST_SUBQUERY_STEPS} points in time: give it a larger step, as in [1d:5m]"
+                    "a subquery has more than {MOST_SUBQUERY_STEPS} points: use a larger step, as in [1d:5m]"
                 )));
             }
             let steps = Steps {
@@ -155,7 +156,12 @@ impl Lowering {
             let of = lowering.term(&query.expr, &keep.with_own());
             lowering.steps = outer;
             let of = of?;
-            Ok(Term::OverTime(Box::new(OverTime { how, of, steps, windows })))
+            Ok(Term::OverTime(Box::new(OverTime {
+                how,
+                of,
+                steps,
+                windows,
+            })))
         })
     }
 

@@ -7,25 +7,25 @@ use std::path::PathBuf;
 /// Where numbers of spans are written to, and when.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct RemoteWriteConfig {
-    /// URL of a Prometheus-compatible server to write metrics from spans to, such as http://prometheus:9090/api/v1/write. If
-    /// several vtselect have this flag, one of them writes at a time
+    /// Prometheus remote write URL to send span metrics to, such as http://prometheus:9090/api/v1/write. If several select nodes
+    /// have this flag, only one of them writes at a time
     #[arg(long = "remoteWrite.url", value_name = "URL")]
     pub remote_write_url: Option<String>,
 
-    /// TOML file that names the series to write. By default, these are calls, errors and durations by service and span name, and
-    /// the service graph
+    /// TOML file that defines the series to write. Default: calls, errors and durations by service and span name, and the service
+    /// graph
     #[arg(long = "remoteWrite.config", value_name = "FILE")]
     pub remote_write_config: Option<PathBuf>,
 
-    /// The time between two samples of a series
+    /// Interval between two samples of a series
     #[arg(long = "remoteWrite.interval", default_value = "1m", value_parser = Period::parse_seconds)]
     pub remote_write_interval: Period,
 
-    /// How long after its end an interval is written, so that late spans count, too
+    /// How long to wait after an interval ends before writing it, so that late spans are included
     #[arg(long = "remoteWrite.delay", default_value = "1m", value_parser = Period::parse_seconds)]
     pub remote_write_delay: Period,
 
-    /// Directory for samples that the server has not accepted yet
+    /// Directory for the queue of samples that the remote write server has not accepted yet
     #[arg(
         long = "remoteWrite.queuePath",
         default_value = "vt-remote-write",

@@ -65,7 +65,7 @@ fn watched_rules(config: &RemoteWriteConfig) -> Result<Reloaded<Rules>, String> 
         return Ok(Rules::default().into());
     };
     let files = vec![path.clone()];
-    Reloaded::watch("series to write", files, move || {
+    Reloaded::watch("remote write rules", files, move || {
         let in_file = |error: &dyn Display| format!("--remoteWrite.config: {}: {error}", path.display());
         let text = text::read(&path).map_err(|error| in_file(&error))?;
         text.parse::<Rules>().map_err(|error| in_file(&error))
@@ -85,12 +85,12 @@ async fn run(
             Ok(prepared) => break prepared,
             Err(error) => {
                 counter!("vt_remote_write_errors_total").increment(1);
-                tracing::error!(%error, "metrics from spans are not written; trying again");
+                tracing::error!(%error, "remote write of span metrics failed; retrying");
             }
         }
         tokio::time::sleep(PAUSE).await;
     };
-    tracing::info!(url = without_secrets(&url), "writing metrics from spans");
+    tracing::info!(url = without_secrets(&url), "remote write of span metrics enabled");
     tokio::spawn(sender.run());
     match cluster {
         None => writer.alone().await,
@@ -122,21 +122,24 @@ fn prepare(
 fn describe() {
     describe_counter!(
         "vt_remote_write_samples_total",
-        "samples that were computed from spans to be written elsewhere"
+        "samples computed from spans for remote write"
     );
     describe_counter!(
         "vt_remote_write_requests_total",
-        "requests with such samples that were taken, refused or failed"
+        "remote write requests that were accepted, were rejected or failed"
     );
     describe_counter!(
         "vt_remote_write_dropped_requests_total",
-        "requests with such samples that were given up, because they were refused or the queue was full"
+        "remote write requests dropped because they were rejected or the queue was full"
     );
     describe_counter!(
         "vt_remote_write_errors_total",
-        "times that such samples could not be computed or kept; the log says why"
+        "failures to compute or queue remote write samples; see the log for the cause"
     );
-    describe_gauge!("vt_remote_write_queue_bytes", "such samples that wait on the disk");
+    describe_gauge!(
+        "vt_remote_write_queue_bytes",
+        "bytes of remote write samples queued on disk"
+    );
     counter!("vt_remote_write_samples_total").increment(0);
     counter!("vt_remote_write_dropped_requests_total").increment(0);
     counter!("vt_remote_write_errors_total").increment(0);

@@ -60,13 +60,13 @@ impl Rules {
             // The value may be secret.
             if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
                 return Err(format!(
-                    "headers: {name:?} or its value has a character that headers cannot have"
+                    "headers: {name:?} or its value contains a character that is invalid in HTTP headers"
                 ));
             }
         }
         match self.rules.iter().any(|rule| rule.name.is_empty()) {
             true => Err("a series has an empty name".to_owned()),
-            false if self.rules.is_empty() => Err("there is no [[series]] in it: nothing would be written".to_owned()),
+            false if self.rules.is_empty() => Err("the file has no [[series]]: nothing would be written".to_owned()),
             false => Ok(()),
         }
     }
@@ -99,16 +99,19 @@ impl FromStr for Rules {
             let is_of_spans = matches!(program.selections.as_slice(), [only] if only.metric.of != Family::Resources && !only.metric.is_of_usage());
             if rule.exemplars && !is_of_spans {
                 return Err(format!(
-                    "{}: exemplars need a query with one selector, of spans or calls",
+                    "{}: exemplars require a query with exactly one selector, of span or service graph metrics",
                     rule.name
                 ));
             }
             if query.value_type() != ValueType::Vector {
-                return Err(format!("{}: the query has to give series, not a number", rule.name));
+                return Err(format!(
+                    "{}: the query must return an instant vector, not a scalar",
+                    rule.name
+                ));
             }
         }
         match repeated(&rules.rules) {
-            Some(name) => Err(format!("{name}: the name stands twice; each query needs its own")),
+            Some(name) => Err(format!("{name}: duplicate name; each query needs a unique name")),
             None => Ok(rules),
         }
     }

@@ -90,7 +90,7 @@ impl Sender {
         let sender = Arc::new(self);
         loop {
             if let Err(error) = sender.next().await {
-                tracing::error!(%error, "cannot read samples that wait to be written");
+                tracing::error!(%error, "cannot read the remote write queue");
                 tokio::time::sleep(LONGEST_WAIT).await;
             }
         }
@@ -112,13 +112,13 @@ impl Sender {
                 Outcome::Refused(error) => {
                     counter!("vt_remote_write_requests_total", "outcome" => "refused").increment(1);
                     counter!("vt_remote_write_dropped_requests_total").increment(1);
-                    tracing::error!(%error, url = self.shown, "samples were refused, and are given up");
+                    tracing::error!(%error, url = self.shown, "the remote write server rejected samples; dropping them");
                     return self.queue.remove(&name);
                 }
                 Outcome::Again(error, least) => {
                     counter!("vt_remote_write_requests_total", "outcome" => "failed").increment(1);
                     if wait == FIRST_WAIT {
-                        tracing::warn!(%error, url = self.shown, "samples cannot be written now; they wait");
+                        tracing::warn!(%error, url = self.shown, "cannot send remote write samples; they stay in the queue");
                     }
                     tokio::time::sleep(wait.max(least)).await;
                     wait = LONGEST_WAIT.min(wait * 2);

@@ -310,16 +310,19 @@ fn files_are_checked() {
         ("series = [{name = \"a\", query = \"1\", kind = 1}]", "kind"),
         (
             "series = [{name = \"a\", query = \"deriv(traces_spanmetrics_calls_total[5m])\"}]",
-            "not served",
+            "not supported",
         ),
         (
             "[[series]]\nname = \"a\"\nquery = \"traces_spanmetrics_calls_total\"\n\
              [[series]]\nname = \"a\"\nquery = \"traces_spanmetrics_latency_sum\"",
-            "a: the name stands twice",
+            "a: duplicate name",
         ),
         ("tenant = \"x\"\nseries = []", "tenant"),
         ("series = []", "nothing would be written"),
-        ("series = [{name = \"a\", query = \"1\"}]", "series, not a number"),
+        (
+            "series = [{name = \"a\", query = \"1\"}]",
+            "instant vector, not a scalar",
+        ),
         ("series = [{name = \"\", query = \"1\"}]", "empty name"),
         ("series = []\nheaders = {\"X Org\" = \"hunter2\"}", "\"X Org\""),
         ("series = []\nheaders = \"hunter2\"", "line 2: expected a map"),
@@ -462,7 +465,7 @@ async fn logs_have_no_password_of_the_url() {
     let shown = format!("http://secret@{free}/write");
     let is_told = |text: &str| {
         text.lines()
-            .any(|line| line.contains("they wait") && line.contains(&shown))
+            .any(|line| line.contains("they stay in the queue") && line.contains(&shown))
     };
     let deadline = Instant::now() + Duration::from_secs(30);
     while !is_told(&log.text()) && Instant::now() < deadline {

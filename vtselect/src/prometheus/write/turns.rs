@@ -82,7 +82,7 @@ impl Turns {
                     // Another one was faster, or this node had not heard of it.
                     Ok(_) => (asked, since) = (None, Instant::now()),
                     Err(error) if !is_told => {
-                        tracing::warn!(%error, "it is not known which node writes metrics from spans; asking again");
+                        tracing::warn!(%error, "cannot determine which node holds the remote write lease; retrying");
                         is_told = true;
                     }
                     Err(_) => {}
@@ -98,14 +98,14 @@ impl Turns {
             holder: self.own,
             ..duty
         };
-        let mut last = "no storage node is known".to_owned();
+        let mut last = "no storage node has been discovered".to_owned();
         let state = self.view.state();
         let members = state.iter().flat_map(|state| state.members.keys());
         for node in members.filter_map(|id| self.view.node(*id)) {
             match timeout(self.pace * ANSWER, node.take_duty(wanted)).await {
                 Ok(Ok(duty)) => return Ok(duty),
                 Ok(Err(error)) => last = error.to_string(),
-                Err(_) => last = "a storage node does not answer".to_owned(),
+                Err(_) => last = "a storage node is not responding".to_owned(),
             }
         }
         Err(last)

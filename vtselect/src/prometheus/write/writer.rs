@@ -88,7 +88,7 @@ impl Writer {
     pub(super) async fn in_turns(mut self, turns: Turns) {
         loop {
             let turn = turns.take().await;
-            tracing::info!("this node writes metrics from spans from now on");
+            tracing::info!("this node acquired the remote write lease and now writes span metrics");
             self.until = turn.until();
             self.totals = Totals::default();
             let writing = async {
@@ -102,9 +102,11 @@ impl Writer {
                 () = turn.over() => {}
                 () = writing => {}
             }
-            tracing::warn!("this node writes no metrics from spans any more: another one may do so");
+            tracing::warn!(
+                "this node lost the remote write lease and stops writing span metrics; another node may take over"
+            );
             if let Err(error) = self.queue.clear() {
-                tracing::error!(%error, "cannot delete samples that another node writes");
+                tracing::error!(%error, "cannot delete queued samples that another node now writes");
             }
         }
     }
@@ -119,7 +121,7 @@ impl Writer {
                 Ok(()) => return end,
                 Err(error) => {
                     counter!("vt_remote_write_errors_total").increment(1);
-                    tracing::warn!(%error, "metrics from spans cannot be computed now; trying again");
+                    tracing::warn!(%error, "cannot compute span metrics for remote write; retrying");
                 }
             }
             tokio::time::sleep(PAUSE).await;
@@ -247,7 +249,7 @@ impl Writer {
         };
         exemplars.await.unwrap_or_else(|error: ApiError| {
             counter!("vt_remote_write_errors_total").increment(1);
-            tracing::warn!(%error, series = rule.name, "an interval is written without exemplars");
+            tracing::warn!(%error, series = rule.name, "writing an interval without exemplars");
             BTreeMap::new()
         })
     }
@@ -294,7 +296,7 @@ impl Writer {
         let (value, is_estimated) = answer.await.map_err(|error| of_rule(&error))?;
         let series = match value {
             Value::Vector(series) => series,
-            Value::Scalar(_) => return Err(of_rule(&"a rule has to give series, not a number")),
+            Value::Scalar(_) => return Err(of_rule(&"a rule must return an instant vector, not a scalar")),
         };
         let values = series
             .into_iter()
@@ -311,7 +313,7 @@ pub(super) fn check_interval(config: &RemoteWriteConfig) -> Result<Duration, Str
     let interval: Duration = config.remote_write_interval.into();
     match interval >= Duration::from_secs(1) {
         true => Ok(interval),
-        false => Err("--remoteWrite.interval has to be a second at least".to_owned()),
+        false => Err("--remoteWrite.interval must be at least 1s".to_owned()),
     }
 }
 

@@ -111,11 +111,7 @@ impl AnswerBuffer {
         // Each node keeps to its own limit, but their answers are buffered here at the same time.
         part.compact_if_needed(&self.out.context);
         let bytes = weight::of_answer(&part);
-        let room = Reserved::new(
-            &self.out.context,
-            bytes,
-            "waiting for the whole answer of a storage node",
-        );
+        let room = Reserved::new(&self.out.context, bytes, "buffering the response of a storage node");
         if !matches!(part, Answer::Rows { .. }) {
             self.parts.push((part, Some(room?)));
             return Ok(());

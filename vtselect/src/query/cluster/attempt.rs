@@ -62,7 +62,7 @@ impl From<QueryError> for Failure {
 impl Attempt {
     pub(super) async fn run(&self, plan: &Plan, out: Out, health: &Health) -> Outcome {
         let Some(node) = &self.node else {
-            return Outcome::Lost(QueryError::Unavailable(format!("node {} is not known", self.id)));
+            return Outcome::Lost(QueryError::Unavailable(format!("node {} is unknown", self.id)));
         };
         let query = NodeQuery {
             plan: within(plan, &self.extent),
@@ -103,7 +103,11 @@ impl Attempt {
         loop {
             let part = match timeout(SILENCE, answers.next()).await {
                 Ok(Some(part)) => part?,
-                Ok(None) => return Err(QueryError::Unavailable(format!("node {} broke off", self.id)).into()),
+                Ok(None) => {
+                    return Err(
+                        QueryError::Unavailable(format!("the response of node {} was interrupted", self.id)).into(),
+                    );
+                }
                 Err(_) if health.answers(self.id).await => continue,
                 Err(_) => return Err(self.silent().into()),
             };
@@ -118,18 +122,18 @@ impl Attempt {
     }
 
     fn silent(&self) -> QueryError {
-        QueryError::Unavailable(format!("node {} does not answer", self.id))
+        QueryError::Unavailable(format!("node {} is not responding", self.id))
     }
 }
 
 fn decoded(part: &[u8]) -> Result<Answer, QueryError> {
     decode_answer(part, Schema::V1)
-        .map_err(|error| QueryError::Unavailable(format!("an answer between nodes: {error}")))
+        .map_err(|error| QueryError::Unavailable(format!("invalid response from a storage node: {error}")))
 }
 
 fn too_many_rows(id: NodeId) -> QueryError {
     QueryError::Unavailable(format!(
-        "node {id} failed in the middle of an answer that is too large to begin again: ask again"
+        "node {id} failed in the middle of a response that is too large to retry automatically: retry the query"
     ))
 }
 

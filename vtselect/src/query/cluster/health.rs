@@ -81,7 +81,7 @@ impl Health {
         let Some(node) = self.view.node(id) else { return false };
         let first = async {
             let first = probe(&*node).await?.next().await;
-            first.unwrap_or_else(|| Err(QueryError::Unavailable("an answer without an end".into())))
+            first.unwrap_or_else(|| Err(QueryError::Unavailable("the response is truncated".into())))
         };
         match timeout(PROBE, first).await {
             Ok(Ok(_)) => true,

@@ -179,7 +179,7 @@ impl ExtentReading {
             Outcome::Failed(error) => Err(error),
             Outcome::Lost(error) => {
                 counter!("vt_select_failovers_total", "node" => attempt.id.to_string()).increment(1);
-                tracing::warn!(node = %attempt.id, %error, "a storage node failed a query");
+                tracing::warn!(node = %attempt.id, %error, "a query failed on a storage node");
                 if let QueryError::Storage(cause) = error {
                     // It answered, so other queries may ask it. This one does not wait for it: it would fail the same way.
                     todo.broken.insert(attempt.id);
@@ -348,7 +348,8 @@ impl Asker {
     fn state(&self) -> Result<Arc<ClusterState>, QueryError> {
         let unknown = || {
             QueryError::Unavailable(
-                "no storage node has told this program the state of the cluster yet: the program's log says why".into(),
+                "this process has not received the cluster state from any storage node yet: see its log for the cause"
+                    .into(),
             )
         };
         self.view.state().ok_or_else(unknown)

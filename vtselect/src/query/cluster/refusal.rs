@@ -54,7 +54,7 @@ pub(super) fn partial_cause(
     }
     causes.extend(nodes.iter().map(|(trouble, addrs)| cause(*trouble, &addrs.join(", "))));
     if slots_on_no_node(state, missing) > 0 {
-        causes.push("some spans are on no storage node any more".to_owned());
+        causes.push("some spans have lost all their replicas".to_owned());
     }
     causes.join("; ")
 }
@@ -81,25 +81,25 @@ pub(super) fn refusal(
         .collect();
     let on_no_node = slots_on_no_node(state, missing);
     if on_no_node > 0 {
-        causes.push(format!("what was written of {on_no_node} slots is on no node any more"));
+        causes.push(format!("data in {on_no_node} slots has lost all its replicas"));
     }
-    causes.extend(last.map(|(id, error)| format!("last error, of {}: {error}", address(state, *id))));
+    causes.extend(last.map(|(id, error)| format!("last error, from {}: {error}", address(state, *id))));
     let separator = if causes.is_empty() { "" } else { ": " };
     let mut cures = Vec::new();
     let silent = nodes.get(&Trouble::Silent).map_or(0, Vec::len);
     if silent > 0 {
         cures.push(match is_probably_cut_off(silent, state) {
             true => {
-                "Start the nodes that do not answer. If they run, it is this vtselect that is cut off from them: mend the network, and \
-                 repair nothing with vtctl."
+                "Start the unreachable nodes. If they are running, this vtselect is cut off from them: fix the network, and do not \
+                 repair anything with vtctl."
             }
-            false => "Start the nodes that do not answer; `vtctl repair` replaces one that is lost for good.",
+            false => "Start the unreachable nodes; `vtctl repair` replaces one that is permanently lost.",
         });
     }
     if on_no_node > 0 {
         cures.push("After `vtctl discard-lost-spans`, results without these spans count as complete.");
     }
-    cures.push("With allow_partial_response=1 the answer has what can be read now.");
+    cures.push("Set allow_partial_response=1 to get a partial result from the available data.");
     QueryError::Unavailable(format!(
         "{first}{} of {} slots cannot be read completely{separator}{}. {}",
         missing.slot_set().len(),
@@ -115,14 +115,14 @@ fn is_probably_cut_off(silent: usize, state: &ClusterState) -> bool {
 }
 
 fn address(state: &ClusterState, id: NodeId) -> &str {
-    state.member(id).map_or("a node that has left", |member| &member.addr)
+    state.member(id).map_or("a removed node", |member| &member.addr)
 }
 
 fn cause(trouble: Trouble, nodes: &str) -> String {
     match trouble {
-        Trouble::Silent => format!("no answer from {nodes}"),
-        Trouble::OutOfSync => format!("out of sync, because it was away while spans were written: {nodes}"),
-        Trouble::Unsure => format!("not sure to have everything, because there is no leader: {nodes}"),
-        Trouble::Broken => format!("not able to read all that it has: {nodes}"),
+        Trouble::Silent => format!("no response from {nodes}"),
+        Trouble::OutOfSync => format!("stale replica (the node was down while spans were written): {nodes}"),
+        Trouble::Unsure => format!("possibly stale (the cluster has no Raft leader): {nodes}"),
+        Trouble::Broken => format!("cannot read some of its data: {nodes}"),
     }
 }

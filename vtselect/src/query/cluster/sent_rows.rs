@@ -73,7 +73,7 @@ impl SentRows {
 
     /// Adds the rows of a part; `false` if the query's memory does not allow it.
     pub(super) fn add(&mut self, part: &RowPart) -> bool {
-        let Ok(reserved) = Reserved::new(&self.context, part.len() * ROW_BYTES, "remembering rows") else {
+        let Ok(reserved) = Reserved::new(&self.context, part.len() * ROW_BYTES, "tracking sent rows") else {
             return false;
         };
         self.reserved.push(reserved);

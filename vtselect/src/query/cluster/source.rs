@@ -30,7 +30,7 @@ impl ClusterSource {
     pub fn new(view: Arc<dyn ClusterView>) -> Self {
         metrics::describe_counter!(
             "vt_select_failovers_total",
-            "storage nodes that failed a query, whose part others were asked for"
+            "query failures on storage nodes whose part of the query was retried on other replicas"
         );
         let health = Health::new(view.clone());
         Self {

@@ -52,11 +52,11 @@ async fn of_member(asker: &Asker, state: &ClusterState, member: &Member, plan: &
         Outcome::Complete | Outcome::NotInSync => {}
         Outcome::Failed(error) | Outcome::Overloaded(error) => return Err(error),
         Outcome::Lost(_) if context.is_partial_allowed() => {
-            let cause = format!("no answer from storage node {}", member.addr);
+            let cause = format!("no response from storage node {}", member.addr);
             context.partial().set_because(&cause);
         }
         Outcome::Lost(error) => {
-            let why = format!("the usage of storage node {} is not known: {error}", member.addr);
+            let why = format!("cannot get the usage of storage node {}: {error}", member.addr);
             return Err(QueryError::Unavailable(why));
         }
     }

@@ -90,7 +90,7 @@ impl GraphReading {
             ..self.plan.clone()
         };
         let Answer::Groups { groups, stats } = collect(&*self.source, plan, self.context.part()).await? else {
-            return Err(QueryError::Storage("an answer without calls".to_owned()));
+            return Err(QueryError::Storage("the storage response has no calls".to_owned()));
         };
         self.stats.add(&stats);
         Ok(groups)
@@ -179,7 +179,7 @@ impl GraphReading {
         while let Some(answer) = answers.try_next().await? {
             self.context.check()?;
             let Answer::Rows { parts, stats } = answer else {
-                return Err(QueryError::Storage("an answer without rows".to_owned()));
+                return Err(QueryError::Storage("the storage response has no rows".to_owned()));
             };
             self.stats.add(&stats);
             for part in &parts {

@@ -120,7 +120,7 @@ impl<'q> Receipts<'q> {
         }
         let bytes = consumer.memory_bytes() + (self.all.len() - known) * Self::BYTES;
         self.reserved += bytes;
-        self.context.reserve(bytes, "following links of messages")
+        self.context.reserve(bytes, "following message links")
     }
 
     /// The traces of consumers that start at this time or later.

@@ -67,7 +67,7 @@ async fn side(api: &TempoApi, call: &Call, name: &str, side: &Side) -> Result<(T
     if trace.is_none() {
         partial.check_not_found()?;
     }
-    let trace = trace.ok_or_else(|| ApiError::not_found(format!("{name}: there is no trace {}", side.trace_id)))?;
+    let trace = trace.ok_or_else(|| ApiError::not_found(format!("{name}: trace {} not found", side.trace_id)))?;
     Ok((trace, partial))
 }
 

@@ -36,5 +36,5 @@ pub(in super::super) async fn no_page(uri: Uri) -> ApiError {
 }
 
 pub(super) fn not_served(uri: &Uri) -> ApiError {
-    ApiError::not_found(format!("of Tempo's API, {} is not served", uri.path()))
+    ApiError::not_found(format!("the Tempo API endpoint {} is not supported", uri.path()))
 }

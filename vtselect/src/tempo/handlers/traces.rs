@@ -67,7 +67,7 @@ pub(in super::super) async fn trace_v2(
     }
     let filtered = part
         .as_ref()
-        .map(|_| "only the spans that the query finds are given".to_owned());
+        .map(|_| "only spans that match the query are returned".to_owned());
     let why_partial = partial.cause().or(filtered);
     let form = match (call.wants_protobuf, call.is_for_models) {
         (true, _) => Form::Protobuf,

@@ -135,7 +135,7 @@ impl Answered {
         let warning = self.query.partial().warning().filter(|_| self.partial);
         let cut = self
             .is_cut
-            .then_some("there are more series: maxSeries says how many are wanted");
+            .then_some("the result is truncated: raise maxSeries to get more series");
         let missing = warning.as_deref().or(cut);
         // An estimate is complete: `PARTIAL` would tell clients that something is missing.
         let status = missing.map_or(PartialStatus::Complete, |_| PartialStatus::Partial);

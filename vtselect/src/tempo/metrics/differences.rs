@@ -60,8 +60,9 @@ impl Differences {
         numbers: &[i64],
         request: &Request,
     ) -> Result<Self, PlanError> {
-        let expected = "compare() takes a selection, a number of values above 0, and the first and last time of the selection in \
-                        nanoseconds: compare({ status = error }, 10, 1700000000000000000, 1700000060000000000)";
+        let expected = "compare() takes a selection, a number of values above 0, and the start and end time of the \
+             selection in nanoseconds: \
+             compare({ status = error }, 10, 1700000000000000000, 1700000060000000000)";
         let (values, between) = match *numbers {
             [] => (VALUES as i64, None),
             [values] | [values, 0, 0] => (values, None),

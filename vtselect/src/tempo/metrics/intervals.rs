@@ -71,7 +71,7 @@ impl Intervals {
         let complete = now.saturating_sub(UNDER_WAY);
         if start >= complete {
             return Err(format!(
-                "start is less than {} ago, and spans of that time are still coming: ask for an earlier start",
+                "start is less than {} ago, and spans for that time are still arriving: use an earlier start",
                 shown(UNDER_WAY)
             ));
         }

@@ -42,7 +42,7 @@ pub(crate) async fn numbers(
     let answered = async {
         let query = links::resolved(&asking, tenant, intervals.range(), query).await?;
         let Body::Metrics(metrics) = query.body else {
-            return Err(ApiError::bad_request("expected a function over time, such as rate()"));
+            return Err(ApiError::bad_request("expected a metrics function, such as rate()"));
         };
         let request = Request {
             metrics,

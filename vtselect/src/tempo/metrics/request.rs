@@ -52,7 +52,7 @@ impl Request {
         let query = traceql(text.ok_or_else(|| ApiError::bad_request("q: expected a TraceQL query"))?)?;
         let Body::Metrics(metrics) = query.body else {
             return Err(ApiError::bad_request(format!(
-                "not a metrics query: expected a function over time, such as `{query} | rate()`"
+                "not a metrics query: expected a metrics function, such as `{query} | rate()`"
             )));
         };
         let (start, end) = times(call)?;
@@ -159,7 +159,7 @@ fn time(call: &Call, name: &str) -> Result<Option<u64>, ApiError> {
     };
     // Storage counts nanoseconds with a sign.
     let time = time.filter(|time| i64::try_from(*time).is_ok());
-    let expected = "expected seconds or nanoseconds since 1970, or a time such as 2026-01-02T15:04:05Z";
+    let expected = "expected a Unix timestamp in seconds or nanoseconds, or a time such as 2026-01-02T15:04:05Z";
     let time = time.ok_or_else(|| ApiError::bad_request(format!("{name}: {expected}, got {text:?}")))?;
     Ok(Some(time).filter(|time| *time > 0))
 }

@@ -351,11 +351,7 @@ async fn answer_of_one(router: &Router) -> Value {
 async fn errors_say_what_was_expected() {
     let router = router(&[]).await;
     for (query, more, expected) in [
-        (
-            "{ }",
-            None,
-            "expected a function over time, such as `{ true } | rate()`",
-        ),
+        ("{ }", None, "expected a metrics function, such as `{ true } | rate()`"),
         ("{ } | rate(", None, "column 12: expected"),
         (
             "{ } | quantile_over_time(duration, 99)",

@@ -31,7 +31,7 @@ pub(crate) struct Search {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum PlanError {
     /// It is TraceQL, but this program has no answer to it yet.
-    #[error("not served yet: {0}")]
+    #[error("not supported yet: {0}")]
     NotServed(String),
     #[error("{0}")]
     Invalid(String),
@@ -41,7 +41,7 @@ impl Search {
     /// What a query for traces asks.
     pub(crate) fn new(query: &Query) -> Result<Self, PlanError> {
         let Body::Traces(stages) = &query.body else {
-            let expected = "a search finds traces: /api/metrics/query_range has numbers over time, such as";
+            let expected = "a search returns traces: use /api/metrics/query_range for metrics queries such as";
             return Err(PlanError::Invalid(format!("{expected} `{query}`")));
         };
         let mut planner = Planner::default();
@@ -124,7 +124,7 @@ fn order(query: &Query) -> Result<Order, PlanError> {
         Constant::Text(order) if &**order == "newest" => Ok(Order::Newest),
         Constant::Text(order) if &**order == "slowest" => Ok(Order::Slowest),
         other => Err(PlanError::Invalid(format!(
-            "order is \"newest\" or \"slowest\", got {other}"
+            "order must be \"newest\" or \"slowest\", got {other}"
         ))),
     }
 }
@@ -173,7 +173,7 @@ impl Planner {
             ast::Stage::Spans(spans) => Stage::Choose(self.choice(spans)?),
             ast::Stage::Where(left, how, right) if is_for_no_spans(left, *how, right) => {
                 return Err(PlanError::Invalid(format!(
-                    "`{stage}` can find nothing: count() is of spans that were found. Traces without some spans are found by their \
+                    "`{stage}` can never match: count() counts only matching spans. To find traces that lack certain spans, query their \
                      roots: `{{ name = \"payment\" }} !<< {{ nestedSetParent < 0 }}`"
                 )));
             }
@@ -212,7 +212,7 @@ impl Planner {
             Combination::Related(how, keep) => Choice::Related { how, keep, sides },
             Combination::Linked(..) => {
                 return Err(PlanError::NotServed(format!(
-                    "links between traces in this place, `{spans}`"
+                    "links between traces at this position, `{spans}`"
                 )));
             }
         })

@@ -15,7 +15,7 @@ pub(crate) fn search(tags: &str) -> Result<Search, PlanError> {
     let tags = logfmt::read(tags);
     if tags.len() > MAX_TAGS {
         return Err(PlanError::Invalid(format!(
-            "{} tags are too many: {MAX_TAGS} are allowed",
+            "{} tags exceed the limit of {MAX_TAGS}",
             tags.len()
         )));
     }

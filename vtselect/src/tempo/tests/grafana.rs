@@ -120,7 +120,7 @@ async fn names_with_slashes_stand_in_the_path() {
         json!(["c"])
     );
     let (status, body) = text(&router, "/api/v2/search/tag/span.a/b").await;
-    assert!(status == 404 && body.contains("is not served"), "{status} {body}");
+    assert!(status == 404 && body.contains("is not supported"), "{status} {body}");
 }
 
 #[tokio::test]

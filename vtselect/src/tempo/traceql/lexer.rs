@@ -89,7 +89,7 @@ impl<'t> Lexer<'t> {
                 self.take_while(|c| c != '\n');
             } else if let Some(comment) = self.rest().strip_prefix("/*") {
                 let Some(end) = comment.find("*/") else {
-                    return Err(Fault::syntax(self.at, "this comment has no end: expected */"));
+                    return Err(Fault::syntax(self.at, "unterminated comment: expected */"));
                 };
                 self.at += end + 4;
             } else {
@@ -115,13 +115,13 @@ impl<'t> Lexer<'t> {
             '«' => self.typographic(first, &['»']),
             '\'' => Err(Fault::syntax(
                 self.at,
-                "texts stand in double quotes or in backquotes, not in single quotes",
+                "strings must be in double quotes or backquotes, not in single quotes",
             )),
             ':' if second.is_some_and(is_of_word) => self.word(),
             c if is_of_word(c) => self.word(),
             c => {
                 let sign = SIGNS.into_iter().find(|sign| self.rest().starts_with(sign));
-                let sign = sign.ok_or_else(|| Fault::syntax(self.at, format!("`{c}` has no meaning here")))?;
+                let sign = sign.ok_or_else(|| Fault::syntax(self.at, format!("unexpected character `{c}`")))?;
                 self.at += sign.len();
                 Ok(Token::Sign(sign))
             }
@@ -132,7 +132,7 @@ impl<'t> Lexer<'t> {
         let Some((text, length)) = unquote_prefix(self.rest()) else {
             return Err(Fault::syntax(
                 self.at,
-                "this text has no closing quote, or an unknown escape with a backslash",
+                "this string has no closing quote, or has an unknown backslash escape",
             ));
         };
         self.at += length;
@@ -143,7 +143,7 @@ impl<'t> Lexer<'t> {
     fn typographic(&mut self, open: char, close: &[char]) -> Result<Token, Fault> {
         let inside = self.rest().get(open.len_utf8()..).unwrap_or_default();
         let Some((text, rest)) = inside.split_once(close) else {
-            return Err(Fault::syntax(self.at, "this text has no closing quote"));
+            return Err(Fault::syntax(self.at, "this string has no closing quote"));
         };
         self.at = self.text.len() - rest.len();
         Ok(Token::Constant(Constant::Text(text.into())))
@@ -180,7 +180,8 @@ impl<'t> Lexer<'t> {
             true => number.parse().ok().map(Constant::Int),
             false => number.parse().ok().map(Constant::Float),
         };
-        let constant = constant.ok_or_else(|| Fault::syntax(start, format!("{number} is no number of 64 bits")))?;
+        let constant =
+            constant.ok_or_else(|| Fault::syntax(start, format!("{number} is not a valid 64-bit number")))?;
         Ok(Token::Constant(constant))
     }
 
@@ -280,7 +281,7 @@ impl<'t> Lexer<'t> {
                     _ => {
                         return Err(Fault::syntax(
                             self.at,
-                            "in names, a backslash stands before \" and \\ only",
+                            "in names, a backslash can only escape \" and \\",
                         ));
                     }
                 },

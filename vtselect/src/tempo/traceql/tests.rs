@@ -74,19 +74,19 @@ fn errors_name_the_place_and_what_was_expected() {
         ),
         (
             "{ .a = 1\n && \"b\" = 2 }",
-            "line 2, column 9: `b` is a text, and `2` is a number",
+            "line 2, column 9: `b` is a string, and `2` is a number",
         ),
-        ("{ .a == 1 }", "column 6: values are compared with a single `=`"),
+        ("{ .a == 1 }", "column 6: use a single `=` to compare values"),
         (
             "{ service.name = `a` }",
             "column 3: expected an attribute with its scope, such as resource.service.name",
         ),
-        ("{ .a = 'b' }", "column 8: texts stand in double quotes"),
-        ("{ status }", "column 3: expected a condition, and `status` is a status"),
-        ("{ \"a\" }", "column 3: expected a condition, and `a` is a text"),
+        ("{ .a = 'b' }", "column 8: strings must be in double quotes"),
+        ("{ status }", "column 3: expected a condition, but `status` is a status"),
+        ("{ \"a\" }", "column 3: expected a condition, but `a` is a string"),
         (
             "{} | by(\"a\")",
-            "expected something that spans have, and `a` is the same for all",
+            "expected a span field or attribute, but `a` is a constant",
         ),
         ("{} | count()", "expected a comparison such as `{ true }|count() > 1`"),
         (
@@ -97,20 +97,20 @@ fn errors_name_the_place_and_what_was_expected() {
             "{} | rate() by (name) * 100",
             "column 23: `*` needs the query before it in parentheses",
         ),
-        ("{} | count() == 1", "column 14: values are compared with a single `=`"),
+        ("{} | count() == 1", "column 14: use a single `=` to compare values"),
         (
             "{} | count() with(most_recent=true)",
-            "column 14: expected a comparison such as `> 1` behind a number, got `with`",
+            "column 14: expected a comparison such as `> 1` after a number, got `with`",
         ),
         (
             "{} with(most_recent=true) | select(name)",
-            "column 27: expected the end of the query behind with(...), got `|`",
+            "column 27: expected the end of the query after with(...), got `|`",
         ),
         (
             "{} | compare({ status = error }) by (name)",
             "column 34: expected `|`, an operator or the end of the query, got `by`",
         ),
-        ("{ .a =~ \"(\" }", "column 6: bad regular expression"),
+        ("{ .a =~ \"(\" }", "column 6: invalid regular expression"),
         ("{ name = nil }", "`name` is never nil"),
         (
             "{ status = \"Error\" }",
@@ -118,26 +118,26 @@ fn errors_name_the_place_and_what_was_expected() {
         ),
         (
             "{ \"server\" = kind }",
-            "expected server without quotes: it is a kind of span",
+            "expected server without quotes: it is a span kind",
         ),
-        ("{ } && count() > 3", "column 5: `&&` stands between spans"),
-        ("{ } | count() > 1 || count() < 9", "`||` stands between spans"),
+        ("{ } && count() > 3", "column 5: `&&` combines spansets"),
+        ("{ } | count() > 1 || count() < 9", "`||` combines spansets"),
         (
             "{ trace:name = `a` }",
-            "column 3: `trace:name` is no field: expected one such as trace:duration, trace:id",
+            "column 3: unknown field `trace:name`: expected one such as trace:duration, trace:id",
         ),
         (
             "{ :duration > 1s }",
-            "`:duration` is no field: expected one such as duration, span:id",
+            "unknown field `:duration`: expected one such as duration, span:id",
         ),
         (
             "{ parent = nil }",
-            "`parent` is no field: expected one such as parent.name",
+            "unknown field `parent`: expected one such as parent.name",
         ),
-        ("coalesce()", "column 1: coalesce() joins groups"),
+        ("coalesce()", "column 1: coalesce() merges groups"),
         (
             "{ resource.service.name = shop }",
-            "got `shop`; put a text in quotes: \"shop\"",
+            "got `shop`; put strings in quotes: \"shop\"",
         ),
         ("{ status = failed }", "got `failed`; write unset, ok or error"),
         ("{ kind != http }", "got `http`; write server, client"),
@@ -164,7 +164,7 @@ fn long_and_deep_queries_do_not_use_up_the_stack() {
         format!("{}{{}}", "(".repeat(50_000)),
     ] {
         let error = parse(&deep).unwrap_err().to_string();
-        assert!(error.contains("nested too deep"), "{error}");
+        assert!(error.contains("nested too deeply"), "{error}");
     }
 }
 

@@ -30,9 +30,9 @@ impl Type {
             Self::Bool => "a condition",
             Self::Number => "a number",
             Self::Duration => "a duration",
-            Self::Text => "a text",
+            Self::Text => "a string",
             Self::Status => "a status",
-            Self::Kind => "a kind of span",
+            Self::Kind => "a span kind",
         }
     }
 
@@ -100,7 +100,7 @@ impl Field {
         match self.type_of() {
             Type::Bool | Type::Any => Ok(()),
             other => Err(format!(
-                "expected a condition, and {} is {}",
+                "expected a condition, but {} is {}",
                 quoted(self),
                 other.name()
             )),
@@ -111,7 +111,7 @@ impl Field {
     pub(super) fn check_number(&self) -> Result<(), String> {
         match self.type_of() {
             Type::Number | Type::Duration | Type::Any => Ok(()),
-            other => Err(format!("expected a number, and {} is {}", quoted(self), other.name())),
+            other => Err(format!("expected a number, but {} is {}", quoted(self), other.name())),
         }
     }
 
@@ -120,7 +120,7 @@ impl Field {
         match self.asks_of_spans() {
             true => Ok(()),
             false => Err(format!(
-                "expected something that spans have, and {} is the same for all",
+                "expected a span field or attribute, but {} is a constant",
                 quoted(self)
             )),
         }
@@ -153,7 +153,7 @@ pub(super) fn check(left: &Field, operator: Operator, right: &Field) -> Result<(
             .into_iter()
             .find(|of| matches!(of, Type::Bool | Type::Status | Type::Kind))
         {
-            Some(of) => Err(format!("{} is compared with = and != only", of.name())),
+            Some(of) => Err(format!("{} can only be compared with = and !=", of.name())),
             None => Ok(()),
         },
     }
@@ -167,7 +167,7 @@ fn why_never_equal(left: &Field, right: &Field) -> String {
     }
     let (left, right) = (quoted(left), quoted(right));
     format!(
-        "{left} is {}, and {right} is {}: they are never the same",
+        "{left} is {}, and {right} is {}: they can never be equal",
         a.name(),
         b.name()
     )
@@ -180,7 +180,7 @@ fn keyword_in_quotes(of: Type, field: &Field) -> Option<String> {
     };
     let meant = text.to_lowercase();
     let is_word = Constant::of_word(&meant).is_some_and(|value| value.type_of() == of);
-    is_word.then(|| format!("expected {meant} without quotes: it is {}, not a text", of.name()))
+    is_word.then(|| format!("expected {meant} without quotes: it is {}, not a string", of.name()))
 }
 
 /// A field as errors name it. Texts have quotes of their own.
@@ -194,7 +194,7 @@ fn quoted(field: &Field) -> String {
 fn check_pattern(left: &Field, right: &Field) -> Result<(), String> {
     if !matches!(left.type_of(), Type::Text | Type::Any) {
         return Err(format!(
-            "only texts match regular expressions, and `{left}` is {}",
+            "only strings can match regular expressions, but `{left}` is {}",
             left.type_of().name()
         ));
     }
@@ -207,7 +207,7 @@ fn check_pattern(left: &Field, right: &Field) -> Result<(), String> {
 /// What every span has is never nil.
 fn check_nil(left: &Field, how: Comparison, right: &Field) -> Result<(), String> {
     if !matches!(how, Comparison::Equal | Comparison::NotEqual) {
-        return Err("nil is compared with = and != only".to_owned());
+        return Err("nil can only be compared with = and !=".to_owned());
     }
     let always_there = |field: &Field| match field {
         Field::Attribute(Attribute { of_parent: false, name }) => match name {

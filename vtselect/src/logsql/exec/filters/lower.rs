@@ -142,5 +142,5 @@ fn stream_id(ids: &StreamIds) -> Result<Node, ExecError> {
 }
 
 fn not_replaced() -> ExecError {
-    ExecError::Unsupported("a subquery in a filter at this place".to_owned())
+    ExecError::Unsupported("a subquery in a filter at this position".to_owned())
 }

@@ -57,7 +57,7 @@ impl Shape for Sort {
         loop {
             let twice = |c: &Cursor<'_>, set: bool| {
                 if set {
-                    Err(c.error("this was already given"))
+                    Err(c.error("this clause is given more than once"))
                 } else {
                     Ok(())
                 }

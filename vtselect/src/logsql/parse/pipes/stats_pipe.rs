@@ -115,7 +115,7 @@ pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Stats> {
         Ok(stats)
     } else if c.is("by") || c.previous().is_some_and(|token| token.raw.eq_ignore_ascii_case("by")) {
         // `count() by (a)`, as other languages have it.
-        Err(c.error("expected 'by' in front of the functions; write stats by (...) count()"))
+        Err(c.error("expected 'by' before the functions; write stats by (...) count()"))
     } else {
         Err(c.expected("',' or the end of the pipe"))
     }
@@ -195,7 +195,7 @@ fn expected_step(found: &str) -> String {
         (None, None) if parse_int(found).is_some() => format!("{found}s"),
         (None, None) => "one such as 30s, 5m, 1h, day or month".to_owned(),
     };
-    format!("expected a step of time, found '{found}'; write {meant}")
+    format!("expected a time step, found '{found}'; write {meant}")
 }
 
 /// A token, together with the symbol in front of it if that is here.

@@ -33,14 +33,14 @@ pub(in super::super) fn in_message(c: &mut Cursor<'_>, mark: Mark, field: Option
         FieldTest::Phrase(word) if word.is_empty() => "expected a filter, found ''; write * for all spans".to_owned(),
         _ => {
             let place = if is_named {
-                "another field than"
+                "a field other than"
             } else {
-                "a field in front of"
+                "a field before"
             };
             let found = if is_named { MESSAGE } else { typed };
             let meant = meant(c.rows, test, typed);
             format!(
-                "expected {place} '{found}': words alone are looked for in '{MESSAGE}', which spans lack; write {meant}"
+                "expected {place} '{found}': words without a field are searched in '{MESSAGE}', which spans do not have; write {meant}"
             )
         }
     };
@@ -57,7 +57,7 @@ fn can_match(rows: RowKind, is_named: bool, test: &FieldTest) -> bool {
 /// The same search in a field that has such texts.
 fn meant(rows: RowKind, test: &FieldTest, typed: &str) -> String {
     if rows != RowKind::Spans {
-        return format!("FIELD:{typed} with one of the fields that the query makes");
+        return format!("FIELD:{typed} with one of the fields that the query produces");
     }
     if typed.chars().count() > SHOWN {
         return "name:... or status_message:...".to_owned();

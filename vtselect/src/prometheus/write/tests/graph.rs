@@ -111,5 +111,5 @@ async fn messages_are_written_with_the_slowest_trace_in_its_bucket() {
 fn exemplars_are_of_one_selector() {
     let file = "[[series]]\nname = 'share'\nquery = 'sum(calls_total) / sum(calls)'\nexemplars = true";
     let why = file.parse::<Rules>().unwrap_err();
-    assert!(why.starts_with("share: exemplars need"), "{why}");
+    assert!(why.starts_with("share: exemplars require"), "{why}");
 }

@@ -19,11 +19,11 @@ async fn who_is_refused_hears_which_nodes_are_missing_and_what_helps() {
     bench.cluster.mark(2);
     let text = refused(bench.ask(&counts(), false).await);
     for part in [
-        "no answer from node-1",
-        "last error, of node-1: ",
-        "out of sync",
+        "no response from node-1",
+        "last error, from node-1: ",
+        "stale replica",
         "node-2",
-        "Start the nodes",
+        "Start the unreachable nodes",
         "allow_partial_response=1",
     ] {
         assert!(text.contains(part), "{part}: {text}");
@@ -44,7 +44,7 @@ async fn the_error_of_nodes_that_cannot_read_comes_first() {
 async fn what_was_lost_for_good_is_said_to_be() {
     let bench = Bench::new(Cluster::new(1, 1, |slot, _| if slot < 4 { vec![] } else { vec![1] }));
     let text = refused(bench.ask(&counts(), false).await);
-    for part in ["4 of 16 slots", "on no node any more", "discard-lost-spans"] {
+    for part in ["4 of 16 slots", "lost all its replicas", "discard-lost-spans"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
@@ -63,7 +63,7 @@ async fn lost_replicas_do_not_affect_partitions_in_the_bucket() {
         let (_, is_partial) = bench.ask(&until(plan.clone(), last_day), false).await.unwrap();
         assert!(!is_partial);
         let error = refused(bench.ask(&until(plan, last_day + 1), false).await);
-        assert!(error.contains("on no node any more"), "{error}");
+        assert!(error.contains("lost all its replicas"), "{error}");
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) fn meant(before: &[(usize, Token)], word: &str) -> Option<String> {
             Some(Token::Word(field)) if field.ends_with("kind") => {
                 "write server, client, producer, consumer, internal or unspecified".to_owned()
             }
-            _ => format!("put a text in quotes: \"{word}\""),
+            _ => format!("put strings in quotes: \"{word}\""),
         });
     }
     let spelling = match (word.to_ascii_lowercase().as_str(), last) {

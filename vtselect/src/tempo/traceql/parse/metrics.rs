@@ -73,7 +73,7 @@ impl Parser {
                 self.next += 1;
                 Ok(number)
             }
-            _ => Err(self.unexpected("a whole number")),
+            _ => Err(self.unexpected("an integer")),
         }
     }
 
@@ -134,15 +134,14 @@ pub(super) fn join(left: Part, sign: &str, right: Part) -> Result<Metrics, Strin
     };
     let how = arithmetic(sign).map(|(how, _)| how);
     let how = how.filter(|how| !matches!(how, Arithmetic::Remainder | Arithmetic::Power));
-    let how =
-        how.ok_or_else(|| format!("`{sign}` has no meaning here: numbers over time are computed with + - * /"))?;
+    let how = how.ok_or_else(|| format!("`{sign}` is not valid here: metrics support only + - * /"))?;
     let side = |part: Part| match part {
         Part::Metrics(metrics) => metrics.check_numbers().map(|()| metrics),
         Part::Scalar(scalar) => {
             let number = number(&scalar).ok_or_else(|| format!("expected a number, got `{scalar}`"))?;
             Ok(Metrics::Number(number))
         }
-        _ => Err("expected numbers over time, got spans".to_owned()),
+        _ => Err("expected a metrics query, got spans".to_owned()),
     };
     Ok(Metrics::Math(how, Box::new((side(left)?, side(right)?))))
 }
@@ -170,7 +169,7 @@ impl Metrics {
             Self::Of {
                 function: Function::Compare(..),
                 ..
-            } => Err("nothing is computed of the answer of compare()".to_owned()),
+            } => Err("the result of compare() cannot be used in further calculations".to_owned()),
             _ => Ok(()),
         }
     }

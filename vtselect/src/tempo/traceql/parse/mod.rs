@@ -121,7 +121,7 @@ impl Parser {
     /// The next token is not what was expected.
     fn unexpected(&self, expected: &str) -> Fault {
         match self.peek() {
-            Token::Sign("==") => Fault::syntax(self.place(), "values are compared with a single `=`"),
+            Token::Sign("==") => Fault::syntax(self.place(), "use a single `=` to compare values"),
             found => {
                 let before = self.tokens.get(..self.next).unwrap_or_default();
                 let meant = match found {
@@ -158,7 +158,9 @@ impl Parser {
     fn too_deep(&self) -> Fault {
         Fault::syntax(
             self.place(),
-            format!("the query is nested too deep: {MAX_DEPTH} levels of parentheses and operators are allowed"),
+            format!(
+                "the query is nested too deeply: at most {MAX_DEPTH} levels of parentheses and operators are allowed"
+            ),
         )
     }
 
@@ -189,7 +191,7 @@ impl Parser {
         };
         Fault::meaning(
             self.place(),
-            format!("`{word}` is no field: expected one such as {known}"),
+            format!("unknown field `{word}`: expected one such as {known}"),
         )
     }
 

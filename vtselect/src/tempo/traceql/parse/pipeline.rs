@@ -76,7 +76,7 @@ impl Parser {
         let body = match self.body()? {
             Part::Metrics(metrics) => Body::Metrics(metrics),
             Part::Scalar(_) if *self.peek() != Token::End => {
-                return Err(self.unexpected("a comparison such as `> 1` behind a number"));
+                return Err(self.unexpected("a comparison such as `> 1` after a number"));
             }
             part => Body::Traces(stages(part).map_err(|reason| Fault::syntax(start, reason))?),
         };
@@ -84,7 +84,7 @@ impl Parser {
         if self.take_call("with") {
             hints = self.list(Self::hint)?;
             self.expect(")", "`,` or `)`")?;
-            expected = "the end of the query behind with(...)";
+            expected = "the end of the query after with(...)";
         }
         self.end(expected)?;
         Ok(Query { body, hints })
@@ -108,7 +108,10 @@ impl Parser {
         let at = self.place();
         let mut so_far = match self.named_stage()? {
             Some(Stage::Coalesce) => {
-                return Err(Fault::syntax(at, "coalesce() joins groups: expected some before it"));
+                return Err(Fault::syntax(
+                    at,
+                    "coalesce() merges groups: expected a grouping stage before it",
+                ));
             }
             Some(stage) => Part::Stages(vec![stage]),
             None => self.part(0)?,
@@ -222,7 +225,7 @@ impl Parser {
             let at = self.place();
             self.next += 1;
             let Part::Scalar(scalar) = self.inside(Self::operand)? else {
-                return Err(Fault::syntax(at, "`-` stands before numbers only"));
+                return Err(Fault::syntax(at, "`-` is only valid before a number"));
             };
             let negated = match &scalar {
                 Scalar::Value(value) => value.negated().map(Scalar::Value),
@@ -246,7 +249,7 @@ impl Parser {
 
     fn aggregate(&mut self) -> Result<Option<Aggregate>, Fault> {
         if self.take_call("count") {
-            self.expect(")", "`)`: spans are counted, not their values")?;
+            self.expect(")", "`)`: count() takes no argument")?;
             return Ok(Some(Aggregate::Count));
         }
         let Some(summary) = SUMMARIES.into_iter().find(|summary| self.take_call(summary.name())) else {
@@ -269,18 +272,18 @@ fn stages(part: Part) -> Result<Vec<Stage>, String> {
         Part::Stages(stages) => Ok(stages),
         Part::Comparison(stage) => Ok(vec![stage]),
         Part::Scalar(scalar) => Err(format!(
-            "expected a comparison such as `{scalar} > 1`, got a number alone"
+            "expected a comparison such as `{scalar} > 1`, got only a number"
         )),
-        Part::Metrics(metrics) => Err(format!("expected spans, got numbers over time: `{metrics}`")),
+        Part::Metrics(metrics) => Err(format!("expected spans, got a metrics query: `{metrics}`")),
     }
 }
 
 fn join(left: Part, sign: &str, right: Part) -> Result<Part, String> {
-    let nothing = |left: &str, right: &str| Err(format!("`{sign}` has no meaning between {left} and {right}"));
+    let nothing = |left: &str, right: &str| Err(format!("`{sign}` is not valid between {left} and {right}"));
     Ok(match (left, right) {
         (Part::Comparison(_), _) | (_, Part::Comparison(_)) => {
             return Err(format!(
-                "`{sign}` stands between spans: a comparison of numbers such as `count() > 3` comes behind `|`"
+                "`{sign}` combines spansets: put a numeric comparison such as `count() > 3` after `|`"
             ));
         }
         (Part::Scalar(left), Part::Scalar(right)) => return join_scalars(left, sign, right),
@@ -308,13 +311,13 @@ fn spanset(part: Part) -> Result<Spanset, String> {
 fn join_scalars(left: Scalar, sign: &str, right: Scalar) -> Result<Part, String> {
     if let Some((how, _)) = arithmetic(sign) {
         return match (left.is_pipeline(), right.is_pipeline()) {
-            (true, false) | (false, true) => {
-                Err("the number of a query in parentheses is computed with another such number only".to_owned())
-            }
+            (true, false) | (false, true) => Err(
+                "the aggregate of a query in parentheses can only be combined with another such aggregate".to_owned(),
+            ),
             _ => Ok(Part::Scalar(Scalar::Arithmetic(how, Box::new((left, right))))),
         };
     }
-    let how: Comparison = comparison(sign).ok_or_else(|| format!("`{sign}` has no meaning between numbers"))?;
+    let how: Comparison = comparison(sign).ok_or_else(|| format!("`{sign}` is not valid between numbers"))?;
     if !left.is_of_spans() && !right.is_of_spans() {
         return Err(format!(
             "`{left} {sign} {right}` is the same for all traces: expected an aggregate such as count()"
@@ -327,7 +330,10 @@ fn join_scalars(left: Scalar, sign: &str, right: Scalar) -> Result<Part, String>
     };
     match is_comparable {
         true => Ok(Part::Comparison(Stage::Where(left, how, right))),
-        false => Err("the number of a query in parentheses is compared with another such number, or with a single value behind it".to_owned()),
+        false => Err(
+            "the aggregate of a parenthesized query must be compared with another one, or with a constant after it"
+                .to_owned(),
+        ),
     }
 }
 
