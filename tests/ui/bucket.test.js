@@ -53,9 +53,9 @@ after(async () => {
 test('a trace in a missing object is not called unknown, and the status names the object', async () => {
   const page = await browser.page(`${server.url}/ui/trace/${TRACE}`, { mayFail: true });
   await page.getByText(/the bucket has no object/).waitFor();
-  await page.getByRole('button', { name: 'Show what there is' }).click();
+  await page.getByRole('button', { name: 'Show partial results' }).click();
   await page.getByText('Part of the data could not be read').waitFor();
-  await page.getByText(/^The bucket has no object.*may lack spans/).waitFor();
+  await page.getByText(/^The bucket has no object.*may be missing spans/).waitFor();
   await page.goto(`${server.url}/ui/status`);
   await page.locator('.warnings', { hasText: 'the bucket has no object' }).waitFor({ timeout: 30_000 });
 });

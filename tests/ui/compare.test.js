@@ -14,7 +14,7 @@ after(() => browser.close());
 
 test('the step that made a trace slow comes first, and leads to its span', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`);
-  await page.getByRole('link', { name: 'Compare with usual' }).click();
+  await page.getByRole('link', { name: 'Compare with baseline' }).click();
   const first = page.getByRole('row').nth(1);
   await first.filter({ hasText: 'orders SELECT stock' }).waitFor();
   await browser.picture(page, 'compare-usual');
@@ -31,9 +31,9 @@ test('another trace is named by its id, and attributes that differ are listed', 
   ]);
   const page = await browser.page(`trace/${one}`);
   await page.getByRole('button', { name: 'Compare with another trace' }).click();
-  await page.getByRole('textbox', { name: 'Id of another trace' }).fill(other);
+  await page.getByRole('textbox', { name: 'ID of another trace' }).fill(other);
   await page.keyboard.press('Enter');
-  await page.getByRole('link', { name: 'shop service.version 5.3.0, there 5.2.4' }).waitFor();
+  await page.getByRole('link', { name: 'shop service.version 5.3.0, other trace: 5.2.4' }).waitFor();
   await page.getByRole('button', { name: 'Attributes' }).click();
   await page.getByRole('row', { name: 'shop quote engine new none' }).waitFor();
   assert.equal(await page.getByRole('row', { name: /same/ }).count(), 0);
@@ -44,8 +44,8 @@ test('Back leads to the order before', async () => {
   const now = (/** @type {string} */ name) => page.locator('[aria-current]', { hasText: name }).waitFor();
   const folds = page.getByRole('button', { name: /^Steps below/ });
   await now('Largest difference');
-  await page.getByRole('button', { name: 'As a tree' }).click();
-  await now('As a tree');
+  await page.getByRole('button', { name: 'Tree' }).click();
+  await now('Tree');
   await folds.first().waitFor();
   await page.goBack();
   await now('Largest difference');
@@ -69,8 +69,8 @@ test('it is accessible in both themes, and fits a small window and a phone', asy
 
 test('a page without traces asks for them, and one that is not stored is named', async () => {
   const page = await browser.page('compare');
-  await page.getByRole('textbox', { name: 'Id of this trace' }).fill('00000000000000000000000000000bad');
+  await page.getByRole('textbox', { name: 'ID of this trace' }).fill('00000000000000000000000000000bad');
   await page.getByRole('button', { name: 'Compare' }).click();
-  await page.getByText('This trace is not stored').waitFor();
+  await page.getByText('Trace not found').waitFor();
   await page.waitForURL(/a=0+bad&b=usual/);
 });

@@ -78,7 +78,7 @@ const visit = (path) => browser.page(`${server.url}/ui/${path}`);
 test('a trace has sums in its head and rows, and reads as a conversation', async () => {
   const page = await visit(`trace/${FIRST}`);
   await page.getByText('2 model calls · 2,000 tokens in · 100 out · $0.005 · 1 tool call').waitFor();
-  await page.getByText('↑1,000 ↓50 $0.0025 big').first().waitFor();
+  await page.getByText('1,000 in · 50 out · $0.0025 big').first().waitFor();
   assert.doesNotMatch(await page.locator('.timeline').innerText(), /api\.test/);
   await page.getByRole('link', { name: 'Conversation', exact: true }).click();
   await page.locator('.prose b', { hasText: 'sunny' }).waitFor();
@@ -95,21 +95,21 @@ test('a trace has sums in its head and rows, and reads as a conversation', async
 
 test('a conversation has each message once, and a failed tool leads to the span that failed', async () => {
   const page = await visit(`trace/${SECOND}?view=conversation`);
-  await page.getByText('4 messages from before').waitFor();
-  await page.getByText('cost unknown').waitFor();
-  await page.getByRole('link', { name: 'All of conversation walk/1' }).click();
+  await page.getByText('4 earlier messages', { exact: true }).waitFor();
+  await page.getByText('no price configured').waitFor();
+  await page.getByRole('link', { name: 'Full conversation walk/1' }).click();
   await page.getByText('$0.005 · 2 calls without a price · 1 of 2 tool calls failed').waitFor();
   assert.equal(await page.locator('.prose', { hasText: 'How is the sky?' }).count(), 1);
   assert.deepEqual(await page.locator('.turn > header .failed').allInnerTexts(), ['1 tool call failed']);
   await browser.look(page, 'conversation');
   assert.equal(await page.getByText('Yours, Ann').count(), 0);
-  await page.getByRole('button', { name: /^All of it/ }).click();
+  await page.getByRole('button', { name: /^Show all/ }).click();
   await page.getByText('Yours, Ann').waitFor();
   await page.setViewportSize({ width: 1440, height: 900 });
-  await page.getByRole('link', { name: 'It began in weather SELECT sky' }).click();
+  await page.getByRole('link', { name: 'Originated in weather SELECT sky' }).click();
   await page.locator('.details h1', { hasText: 'SELECT sky' }).waitFor();
   await page.goto(`${server.url}/ui/conversation?id=walk`);
-  await page.getByText('This conversation is not stored').waitFor();
+  await page.getByText('Conversation not found').waitFor();
 });
 
 test('Explore lists runs without a request, unless somebody wants requests only', async () => {
@@ -121,14 +121,14 @@ test('Explore lists runs without a request, unless somebody wants requests only'
   // Where there is no request at all, also those without a model.
   await page.goto(`${server.url}/ui/?from=${new Date(BEGAN - 8_000_000).toISOString()}&to=${new Date(BEGAN - 7_000_000).toISOString()}`);
   await page.getByRole('link', { name: 'cron sweep' }).click();
-  await page.getByRole('link', { name: 'Flame' }).waitFor();
+  await page.getByRole('link', { name: 'Flame graph' }).waitFor();
   assert.equal(await page.getByRole('link', { name: 'Conversation' }).count(), 0);
 });
 
-test('"Who else?" finds the attribute of a span that is no request', async () => {
+test('"Count matches" finds the attribute of a span that is no request', async () => {
   const page = await visit(`trace/${SECOND}`);
   await page.getByRole('button', { name: 'gen_ai.conversation.id walk/1' }).click();
-  await page.getByRole('button', { name: 'Who else?' }).click();
+  await page.getByRole('button', { name: 'Count matches' }).click();
   await page.getByRole('link', { name: '2 spans in 2 traces' }).click();
   await page.getByRole('button', { name: 'All spans' }).waitFor();
   await page.locator('.traces tbody tr').nth(1).waitFor();

@@ -80,7 +80,7 @@ test('a trace is erased with the token, once its number is typed', async () => {
   assert.equal(await spans('"span_attr:customer":=ann'), 4);
 
   const saved = page.waitForEvent('download');
-  await press('Save the spans first');
+  await press('Export the spans first');
   await (await saved).saveAs(join(folder, 'saved'));
   assert.match(await readFile(join(folder, 'saved'), 'utf8'), /GET \/cart/);
   await dialog.getByLabel('type the number').fill('1');
@@ -131,7 +131,7 @@ test('it is offered to those with the right, and not for all spans or behind pip
   const page = await own.page(`${guarded.url}/ui/?q=name:=x`, { mayFail: true });
   const offer = page.getByRole('button', { name: 'Erase…' });
   const signIn = async (/** @type {string} */ name) => {
-    await page.getByLabel('Name', { exact: true }).fill(name);
+    await page.getByLabel('Username', { exact: true }).fill(name);
     await page.getByLabel('Password').fill('open sesame');
     await Promise.all([page.waitForResponse((answer) => answer.url().includes('/ui/about') && answer.ok()), page.keyboard.press('Enter')]);
     await still(page);

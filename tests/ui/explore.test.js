@@ -67,15 +67,15 @@ test('a filter is made by typing, turned round, switched off and removed', async
   await page.keyboard.press('Enter');
   await isAsked(page, '"resource_attr:service.name":=checkout duration:>500ms');
   await page.getByRole('button', { name: 'service = checkout', exact: true }).click();
-  await page.getByRole('button', { name: 'Leave these out' }).click();
+  await page.getByRole('button', { name: 'Exclude matches' }).click();
   await isAsked(page, '!"resource_attr:service.name":=checkout duration:>500ms');
   await page
     .getByRole('button', { name: /^service ≠ checkout/ })
     .first()
     .click();
-  await page.getByRole('button', { name: 'Switch off' }).click();
+  await page.getByRole('button', { name: 'Disable' }).click();
   await isAsked(page, 'duration:>500ms');
-  await page.getByRole('button', { name: /is switched off/ }).click();
+  await page.getByRole('button', { name: /is disabled/ }).click();
   await isAsked(page, /service\.name/);
   await page.getByRole('button', { name: /^Remove duration/ }).click();
   await isAsked(page, /^(?!.*duration)/);
@@ -99,7 +99,7 @@ test('a filter that is being changed stays until another takes its place', async
   const field = page.getByRole('combobox', { name: /Filter/ });
   const change = async (/** @type {RegExp} */ name) => {
     await page.getByRole('button', { name }).first().click();
-    await page.getByRole('button', { name: 'Change', exact: true }).click();
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
   };
   await change(/^name = PlaceOrder/);
   await page.keyboard.press('Escape');
@@ -120,10 +120,10 @@ test('a link has its time with a plain + too, and one that cannot be read is tol
   const alert = page.getByRole('alert');
   assert.equal(await alert.count(), 0);
   for (const [search, says] of /** @type {const} */ ([
-    ['from=bad', '“from=bad” in the address is no time. What is shown is of the last 1h.'],
+    ['from=bad', '“from=bad” in the URL is not a valid time. Showing the last 1h.'],
     ['from=2026-01-31T14:00:00Z&to=soon', '“to=soon”'],
-    ['from=2026-01-31T14:00:00Z&to=2026-01-31T13:00:00Z', '“from” that is before'],
-    ['to=2026-01-31T13:00:00Z', '“from” that is before'],
+    ['from=2026-01-31T14:00:00Z&to=2026-01-31T13:00:00Z', '“from” must be before'],
+    ['to=2026-01-31T13:00:00Z', '“from” must be before'],
     ['range=long', '“range=long”'],
   ])) {
     await page.goto(`${server}/ui/services?${search}`);
@@ -158,7 +158,7 @@ test('a copied link has absolute times, whatever path a proxy adds', async () =>
 
 test('the query as text follows the address, and keeps what is being typed', async () => {
   const page = await browser.page('?q=name:=GetCart');
-  await page.getByRole('button', { name: 'As query' }).click();
+  await page.getByRole('button', { name: 'Edit as query' }).click();
   const text = page.getByRole('combobox', { name: 'Query in LogsQL' });
   await text.fill('name:=PlaceOrder');
   await page.getByRole('link', { name: 'Errors', exact: true }).click();
@@ -173,7 +173,7 @@ test('the query as text follows the address, and keeps what is being typed', asy
 
 test('a query longer than an address may be is answered', async () => {
   const page = await browser.page('');
-  await page.getByRole('button', { name: 'As query' }).click();
+  await page.getByRole('button', { name: 'Edit as query' }).click();
   const names = Array.from({ length: 8000 }, (_, at) => `other-${at}`);
   await page.getByRole('combobox', { name: 'Query in LogsQL' }).fill(`name:in(PlaceOrder, ${names.join(', ')})`);
   await page.getByRole('button', { name: 'Run' }).click();
@@ -205,12 +205,12 @@ test('a column that is there is not added again', async () => {
 
 test('where nothing was before, nothing is said to be as before', async () => {
   const page = await browser.page('?from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z');
-  await page.getByRole('region', { name: 'Standing out' }).getByText('Nothing to compare').waitFor();
+  await page.getByRole('region', { name: 'Anomalies' }).getByText('No baseline').waitFor();
 });
 
 test('where no service sent spans, the way to the latest ones is a click', async () => {
   const page = await browser.page('services?from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z');
-  await page.getByRole('button', { name: 'Go there' }).click();
+  await page.getByRole('button', { name: 'Jump to that time' }).click();
   await page.locator('.measured tbody tr').first().waitFor();
 });
 
@@ -227,7 +227,7 @@ test('requests without a name of their service are a click away', async () => {
   const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
   await fetch(`${server}/v1/traces`, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body });
   const page = await browser.page('services');
-  await page.getByRole('link', { name: 'without a name' }).click();
+  await page.getByRole('link', { name: 'unnamed' }).click();
   await page.getByRole('link', { name: 'of nobody' }).first().waitFor();
   await page.getByRole('button', { name: 'service is missing', exact: true }).waitFor();
 });
@@ -248,7 +248,7 @@ test('a call on the map leads to its spans, whatever kind they are of', async ()
 
 test('errors are those of a filter with or, and so is the rule that is copied', async () => {
   const page = await browser.page('?q=name:=GetCart%20or%20name:=ListProducts&of=spans&tab=errors');
-  await page.getByText('Nothing failed here').waitFor();
+  await page.getByText('No errors').waitFor();
   await page.goto(`${server}/ui/?q=name:=GetCart%20or%20name:=PlaceOrder&of=spans&tab=errors`);
   await page.locator('.errors tbody tr').first().waitFor();
   assert.equal(await page.locator('.errors tbody tr', { hasNotText: 'PlaceOrder' }).count(), 0);
@@ -331,10 +331,10 @@ test('all can be reached by keys alone', async () => {
     await page.waitForURL((url) => url.pathname === `/ui/${path}`);
   }
   await page.keyboard.press('?');
-  await page.getByRole('dialog', { name: 'Keys' }).waitFor();
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor();
   await page.keyboard.press('Escape');
   // Below it nothing takes the focus.
-  await page.getByRole('dialog', { name: 'Keys' }).waitFor({ state: 'detached' });
+  await page.getByRole('dialog', { name: 'Keyboard shortcuts' }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: /^Menu/ }).focus();
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'Dark' }).press('Enter');
@@ -346,11 +346,11 @@ test('an open menu has the keys: Escape closes it, and the page stays as it is',
   await page.locator('.traces tbody tr').first().waitFor();
   const menu = page.getByRole('button', { name: /^Menu/ });
   await menu.click();
-  await page.getByRole('button', { name: 'As the system' }).waitFor();
+  await page.getByRole('button', { name: 'System' }).waitFor();
   await page.keyboard.press('?');
   assert.equal(await page.getByRole('dialog').count(), 0);
   await page.keyboard.press('Escape');
-  await page.getByRole('button', { name: 'As the system' }).waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: 'System' }).waitFor({ state: 'detached' });
   assert.match(page.url(), /select=failed/);
   await page.keyboard.press('Escape');
   await page.waitForURL((url) => !url.search.includes('select'));
@@ -374,11 +374,11 @@ test('Go to opens the service that was typed, also before the services are known
 
 /** @type {[string, { status: number, body?: string, headers?: Record<string, string> }, RegExp][]} */
 const STATES = [
-  ['a query that needs too much', { status: 422, body: 'needs more memory than 1 GiB' }, /more memory[\s\S]*Half the time range/],
-  ['a query that takes too long', { status: 503, body: 'took longer than 30 s' }, /took longer[\s\S]*Half the time range/],
-  ['a right that is missing', { status: 403, body: 'the user has no right to select' }, /may not read spans/],
-  ['storage that cannot be reached', { status: 502, body: 's3:10491 cannot be reached' }, /s3:10491[\s\S]*Show what there is/],
-  ['a server that is busy', { status: 429, body: 'too many', headers: { 'Retry-After': '9' } }, /Trying again in 9 s/],
+  ['a query that needs too much', { status: 422, body: 'needs more memory than 1 GiB' }, /memory limit[\s\S]*Halve the time range/],
+  ['a query that takes too long', { status: 503, body: 'took longer than 30 s' }, /timed out[\s\S]*Halve the time range/],
+  ['a right that is missing', { status: 403, body: 'the user has no permission to select' }, /cannot read spans/],
+  ['storage that cannot be reached', { status: 502, body: 's3:10491 cannot be reached' }, /s3:10491[\s\S]*Show partial results/],
+  ['a server that is busy', { status: 429, body: 'too many', headers: { 'Retry-After': '9' } }, /Retrying in 9 s/],
 ];
 
 test('each state says what it is and what to do, and leaves the other parts alone', async () => {
@@ -435,7 +435,7 @@ test('where nothing is found, the filter to blame is named, and a mistyped query
 
 test('a mistyped query is a click away from what was meant', async () => {
   const page = await browser.page('?q=service%20=%20checkout%20duration%3E1ms', { mayFail: true });
-  await page.getByRole('button', { name: 'Ask for "resource_attr:service.name":=checkout duration:>1ms' }).click();
+  await page.getByRole('button', { name: 'Search for "resource_attr:service.name":=checkout duration:>1ms' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
@@ -477,7 +477,7 @@ test('live shows spans as they come, and waits while one points at a row', async
   await rows.first().waitFor();
   await rows.first().hover();
   await send(2);
-  await page.getByText(/Paused: 1 wait/).waitFor();
+  await page.getByText(/Paused: 1 waiting/).waitFor();
   assert.equal(await rows.count(), 1);
   await page.mouse.move(2, 2);
   await rows.nth(1).waitFor();

@@ -110,9 +110,9 @@ test('a word in any field is one chip, whatever signs it has', () => {
   for (const word of ['timeout', 'a or b', 'say "x" or "y"', 'c:\\temp (1) | *', '库存 #1']) {
     const text = anyHasWord(['name', 'span_attr:a or b'], word);
     assert.deepEqual(parse(`${text} !${text} ${hasWord('name', word)}`).parts.map(spoken), [
-      `text has ${word}`,
-      `text has not ${word}`,
-      `name has ${word}`,
+      `text contains ${word}`,
+      `text does not contain ${word}`,
+      `name contains ${word}`,
     ]);
   }
   for (const other of ['(name:~"(?i)a" or kind:~"(?i)b")', '(name:~"(?i)a" kind:~"(?i)a")', '(name:~"(?i)a.*" or kind:~"(?i)a.*")'])

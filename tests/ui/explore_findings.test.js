@@ -16,11 +16,11 @@ const ORDERS = `q=${encodeURIComponent('name:="POST /orders"')}`;
 test('causes stand out with their values and their time, also in a range that they fill, and their victims do not', async () => {
   for (const range of ['1h', '15m']) {
     const page = await browser.page(`?range=${range}`);
-    const cards = page.getByRole('region', { name: 'Standing out' }).getByRole('link');
+    const cards = page.getByRole('region', { name: 'Anomalies' }).getByRole('link');
     const slow = cards.filter({ hasText: 'SELECT stock' });
     await slow.filter({ hasText: PLANTED.slowDatabase }).waitFor();
     await cards.filter({ hasText: 'POST payment-gateway' }).filter({ hasText: PLANTED.failingVersion }).waitFor();
-    assert.match(await slow.innerText(), /\d m?s usually [\d.]+ ms\s+since [\d :-]+ · .* felt in .*checkout/);
+    assert.match(await slow.innerText(), /\d m?s usually [\d.]+ ms\s+since [\d :-]+ · .* affects .*checkout/);
     assert.equal(await cards.filter({ hasText: /PlaceOrder|POST \/orders|Reserve/ }).count(), 0);
     if (range !== '1h') continue;
     await page.locator('.chart.durations .chart-mark.slower').first().waitFor({ state: 'attached' });
@@ -81,7 +81,7 @@ test('wrong arguments are refused with what is right', async () => {
   for (const [call, said] of /** @type {const} */ ([
     ['findings?query=*&depth=deep', /depth must be one of full, first/],
     ['marks?query=*&of=x', /of must be one of all, jumps, versions/],
-    ['errors?query=*|count()', /must be a filter alone/],
+    ['errors?query=*|count()', /must be a filter without pipes/],
     ['trace_differences?query=*', /missing selection/],
     ['time_goes?query=*&selection=(', /cannot parse selection/],
   ])) {

@@ -94,11 +94,11 @@ test('time ranges are read as people write them', () => {
 test('of a time that is typed wrongly, the mistake is named', () => {
   for (const [typed = '', said] of [
     ['14:00 - 14:20', ''],
-    ['30', 'A length needs a unit, such as 30m, 2h or 7d.'],
-    ['14:00 - 25:61', '“25:61” is no time.'],
-    ['2025-02-30', '“2025-02-30” is no time.'],
-    ['2026-01-31 14:20 - 14:00', 'The end has to be after the begin.'],
-    ['2062-01-31', 'This time has not come yet.'],
+    ['30', 'A duration needs a unit, such as 30m, 2h or 7d.'],
+    ['14:00 - 25:61', '“25:61” is not a valid time.'],
+    ['2025-02-30', '“2025-02-30” is not a valid time.'],
+    ['2026-01-31 14:20 - 14:00', 'The end must be after the start.'],
+    ['2062-01-31', 'This time is in the future.'],
     ['', 'A time is missing.'],
   ])
     assert.equal(mistake(typed, now), said, typed);

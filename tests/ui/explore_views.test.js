@@ -42,8 +42,11 @@ test('a selection survives the address', () => {
 test('where nothing stands out, no more is said to be fine than was looked at', () => {
   const range = { from: 0n, to: 3_600_000_000_000n };
   const found = { findings: [], more: 0, from: '0', judged: 8, unknown: 0, lacks_waits: false, isAll: true, partial: false };
-  assert.match(lookedAt(found, range), /^Nothing has become much slower or fails more: 8 operations since [\d:]+\.$/);
-  assert.match(lookedAt({ ...found, isAll: false }, range), /^Nothing so far/);
-  assert.match(lookedAt({ ...found, unknown: 2, lacks_waits: true }, range), /Not judged: 2 operations .* Not judged: waits in queues/);
-  assert.match(lookedAt({ ...found, judged: 0 }, range), /^Nothing to compare/);
+  assert.match(lookedAt(found, range), /^No significant increase in latency or errors: 8 operations since [\d:]+\.$/);
+  assert.match(lookedAt({ ...found, isAll: false }, range), /^No anomalies so far/);
+  assert.match(
+    lookedAt({ ...found, unknown: 2, lacks_waits: true }, range),
+    /Not evaluated: 2 operations .* Not evaluated: queue wait times/,
+  );
+  assert.match(lookedAt({ ...found, judged: 0 }, range), /^No baseline/);
 });

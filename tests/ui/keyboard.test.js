@@ -12,9 +12,9 @@ after(() => browser.close());
 
 test('links and buttons keep the focus when what they are in is drawn anew', async () => {
   for (const [path, role, name, shown] of /** @type {const} */ ([
-    ['', 'link', 'What differs', '.differs tbody tr'],
+    ['', 'link', 'Differences', '.differs tbody tr'],
     ['', 'button', 'slowest 5 %', '.differs tbody tr'],
-    ['', 'button', 'Took', '.traces th[aria-sort] :text("Took")'],
+    ['', 'button', 'Duration', '.traces th[aria-sort] :text("Duration")'],
     ['', 'link', 'Services', '.measured tbody tr'],
     ['services', 'button', 'Failed', '.measured th[aria-sort] :text("Failed")'],
   ])) {

@@ -51,8 +51,8 @@ test('more traces of a list that was left do not count in the next one', async (
   const isMore = /logsql\/traces\?.*before=/;
   const release = await hold(page, isMore);
   await page.getByRole('button', { name: 'More', exact: true }).click();
-  await page.getByRole('button', { name: 'Took', exact: true }).click();
-  await page.locator('.traces th[aria-sort] :text("Took")').waitFor();
+  await page.getByRole('button', { name: 'Duration', exact: true }).click();
+  await page.locator('.traces th[aria-sort] :text("Duration")').waitFor();
   const answered = page.waitForResponse(isMore);
   release();
   await answered;
@@ -109,7 +109,7 @@ test('Go to shows what was typed last, also when ids before it cannot be looked 
   await page.keyboard.press('Control+k');
   const field = page.getByRole('combobox', { name: 'Go to' });
   await field.fill(`${'a'.repeat(32)} ${'b'.repeat(32)}`);
-  await page.getByText('Looking for these ids').waitFor();
+  await page.getByText('Looking up these IDs').waitFor();
   await field.fill('map');
   await page.getByRole('option', { name: 'Map' }).waitFor();
   const failed = page.waitForResponse((answer) => answer.request().postData()?.includes('trace_id') ?? false);
@@ -131,7 +131,7 @@ test('rows show the attribute that was chosen last, whatever answer comes last',
   const details = page.getByRole('complementary', { name: 'Details' });
   for (const attribute of ['early one', 'late two']) {
     await details.getByRole('button', { name: attribute }).click();
-    await details.getByRole('button', { name: 'In the rows' }).last().click();
+    await details.getByRole('button', { name: 'Show in rows' }).last().click();
   }
   const row = page.getByRole('row', { name: /^shop, get, .*, two/ });
   await row.waitFor();
@@ -145,7 +145,7 @@ test('rows show the attribute that was chosen last, whatever answer comes last',
 test('Back leads to the form of a comparison also while traces are being read', async () => {
   const page = await browser.page('compare');
   const release = await hold(page, /select\/ui\/compare/);
-  const field = page.getByRole('textbox', { name: 'Id of this trace' });
+  const field = page.getByRole('textbox', { name: 'ID of this trace' });
   await field.fill(PLANTED.slow);
   await page.getByRole('button', { name: 'Compare' }).click();
   await page.waitForURL(/a=/);
@@ -203,7 +203,7 @@ test('a page whose files do not come says so, and a click tries again', async ()
 test('a view whose files do not come says so', async () => {
   for (const [path, file, view] of /** @type {const} */ ([
     ['', 'explore/groups.js', 'Groups'],
-    [`trace/${PLANTED.slow}`, 'trace/flame.js', 'Flame'],
+    [`trace/${PLANTED.slow}`, 'trace/flame.js', 'Flame graph'],
   ])) {
     const page = await browser.page(path, { mayFail: true });
     await page.route(`**/${file}`, (route) => route.abort());
@@ -215,11 +215,11 @@ test('a view whose files do not come says so', async () => {
 
 test('a map that cannot be read does not say that nobody calls', async () => {
   const page = await browser.page('live', { mayFail: true });
-  await page.route('**/logsql/calls', (route) => route.fulfill({ status: 403, contentType: 'text/plain', body: 'no right to select' }));
+  await page.route('**/logsql/calls', (route) => route.fulfill({ status: 403, contentType: 'text/plain', body: 'no permission to select' }));
   await page.getByRole('link', { name: 'Map', exact: true }).click();
-  const refused = page.getByText('You may not see this');
+  const refused = page.getByText('Access denied');
   await refused.waitFor();
-  await page.getByRole('button', { name: 'As table' }).click();
-  await page.getByRole('button', { name: 'As map' }).waitFor();
+  await page.getByRole('button', { name: 'Table view' }).click();
+  await page.getByRole('button', { name: 'Map view' }).waitFor();
   assert.ok(await refused.isVisible());
 });

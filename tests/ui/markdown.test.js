@@ -31,7 +31,7 @@ test('what only looks like Markdown stays as it is', () => {
 test('links lead to the web only and say where, and pictures are links', () => {
   assert.equal(read('[a](mailto:b) [c](/d)'), 'p{[a](mailto:b) [c](/d)}');
   assert.equal(read('[shop.example](https://other.example/a)'), 'p{a{shop.example (other.example)}}');
-  assert.equal(read('![cat](https://a.example/c.png)'), 'p{a{Picture: cat (a.example)}}');
+  assert.equal(read('![cat](https://a.example/c.png)'), 'p{a{Image: cat (a.example)}}');
 });
 
 test('long runs of signs are read to their end', () => {

@@ -34,18 +34,18 @@ test('on an empty store every view says how to send spans', async () => {
 test('where no spans are at this time, every view leads to the latest ones', async () => {
   for (const path of VIEWS) {
     const page = await browser.page(`${path}&from=2020-01-01T00:00:00Z&to=2020-01-01T01:00:00Z`);
-    await page.getByRole('button', { name: 'Go there' }).click();
-    await page.getByRole('button', { name: 'Go there' }).waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: 'Jump to that time' }).click();
+    await page.getByRole('button', { name: 'Jump to that time' }).waitFor({ state: 'detached' });
     await page.close();
   }
 });
 
 test('a word without a field leads to where it stands', async () => {
   const page = await browser.page('?q=checkout', { mayFail: true });
-  await page.getByRole('button', { name: 'service has checkout' }).click();
+  await page.getByRole('button', { name: 'service contains checkout' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
   await page.goto(new URL('/ui/?q=error', page.url()).href);
-  await page.getByRole('button', { name: 'status has error' }).click();
+  await page.getByRole('button', { name: 'status contains error' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
@@ -54,20 +54,20 @@ test('where nothing is selected, a click asks for something else', async () => {
   await page.getByText('None of them failed').waitFor();
   await page.getByRole('button', { name: 'Explain the slowest 5 %' }).click();
   await page.getByText('No value is more frequent in the selection').waitFor();
-  await page.getByRole('button', { name: 'Its traces' }).click();
+  await page.getByRole('button', { name: 'Show traces' }).click();
   await page.locator('.traces tbody tr').first().waitFor();
 });
 
 test('a query whose pipes leave no row says so', async () => {
   const page = await browser.page(`?q=${encodeURIComponent('* | stats by (name) count() n | filter n:>1000000000')}`);
-  await page.getByText('The query gives no rows').waitFor();
-  await page.getByRole('button', { name: 'Only the filter' }).click();
+  await page.getByText('The query returned no rows').waitFor();
+  await page.getByRole('button', { name: 'Remove the pipes' }).click();
   await page.locator('.view tbody tr').first().waitFor();
 });
 
 test('traces that are too large to be read together are not said to be missing', async () => {
   const page = await browser.page(`?q=trace_id:=${PLANTED.large}&of=spans&tab=time&range=24h`);
-  await page.getByText('1 trace too large to be read with others').waitFor();
+  await page.getByText('1 trace too large to aggregate').waitFor();
   await page.locator('.view').getByRole('button', { name: 'Traces' }).click();
   await page.locator('.traces tbody a').first().click();
   await page.waitForURL(new RegExp(`/trace/${PLANTED.large}`));

@@ -118,7 +118,7 @@ async function audited() {
       assert.ok(!log.includes(secret), secret);
     const lines = log.split('\n').slice(looked[node], -1);
     looked[node] = (looked[node] ?? 0) + lines.length;
-    news.push(...lines.map((line) => JSON.parse(line)).filter(({ event }) => event.reason !== 'credentials are needed'));
+    news.push(...lines.map((line) => JSON.parse(line)).filter(({ event }) => event.reason !== 'credentials are required'));
   }
   return news.map(({ event, user }) => [event.action, event.outcome, user?.name, event.reason].filter(Boolean).join(' | '));
 }
@@ -134,7 +134,7 @@ async function answerProvider(page, name) {
 async function openMenu(page) {
   for (const latest = Date.now() + 60_000; ; await page.keyboard.press('Escape')) {
     await page.getByRole('button', { name: 'Menu' }).click();
-    await page.getByText('List of keys').waitFor();
+    await page.getByText('Keyboard shortcuts').waitFor();
     if (await page.getByText('Sign out').count()) return;
     assert.ok(Date.now() < latest, 'the page does not know its user');
   }
@@ -225,19 +225,19 @@ test('each wrong answer is refused, says why, and leaves one line', async () => 
   };
   /** @type {[string, Partial<Pick<Provider, 'idToken' | 'changeAnswer'>>][]} */
   const cases = [
-    ['the token is for another audience', { idToken: changed({ aud: 'grafana' }) }],
-    ['the token was given to another client', { idToken: changed({ aud: ['vt', 'grafana'], azp: 'grafana' }) }],
-    ['the token is of another issuer', { idToken: changed({ iss: partner.issuer }) }],
-    ["the token's nonce is not that of this sign-in", { idToken: changed({ nonce: 'other' }) }],
-    ["the token's nonce is not that of this sign-in", { idToken: changed({ nonce: undefined }) }],
+    ['the token is for a different audience', { idToken: changed({ aud: 'grafana' }) }],
+    ['the token was issued to a different client', { idToken: changed({ aud: ['vt', 'grafana'], azp: 'grafana' }) }],
+    ['the token is from a different issuer', { idToken: changed({ iss: partner.issuer }) }],
+    ["the token's nonce does not match this sign-in", { idToken: changed({ nonce: 'other' }) }],
+    ["the token's nonce does not match this sign-in", { idToken: changed({ nonce: undefined }) }],
     ['the token has expired', { idToken: (claims) => idToken({ ...claims, exp: Math.floor(Date.now() / 1000) - 60 }) }],
     ["the token's algorithm is not accepted", { idToken: (claims) => `${encoded({ alg: 'none' })}.${encoded(claims)}.` }],
     ["the token's algorithm is not accepted", { idToken: withPublicKey }],
-    ["the token's signature is wrong", { idToken: (claims) => signed({ ...partner.key, kid: company.key.kid }, claims) }],
-    ['no key of the provider has signed the token', { idToken: (claims) => signed(partner.key, claims) }],
-    ['this browser began no sign-in with this state', { changeAnswer: (back) => back.set('state', 'of another browser') }],
-    ['the state is wrong', { changeAnswer: (back) => back.set('state', `${back.get('state')}x`) }],
-    ['the answer is of another issuer', { changeAnswer: (back) => back.set('iss', partner.issuer) }],
+    ["the token's signature is invalid", { idToken: (claims) => signed({ ...partner.key, kid: company.key.kid }, claims) }],
+    ["the token is not signed by any of the provider's keys", { idToken: (claims) => signed(partner.key, claims) }],
+    ['this browser did not start a sign-in with this state', { changeAnswer: (back) => back.set('state', 'of another browser') }],
+    ['the state parameter is invalid', { changeAnswer: (back) => back.set('state', `${back.get('state')}x`) }],
+    ['the response is from a different issuer', { changeAnswer: (back) => back.set('iss', partner.issuer) }],
     ['the provider did not sign the user in', { changeAnswer: (back) => back.set('error', 'access_denied') }],
   ];
   for (const [reason, wrong] of cases) {
@@ -254,16 +254,16 @@ test('each wrong answer is refused, says why, and leaves one line', async () => 
   await begin();
   await answerProvider(page, 'ann');
   company.changeAnswer = changeAnswer;
-  await isRefused('the provider did not take the code');
+  await isRefused('the provider rejected the authorization code');
 
   await begin('?to=//elsewhere.invalid/');
-  await isRefused('the address to return to is no path of this server');
+  await isRefused('the return address is not a path on this server');
   await begin();
   await answerProvider(page, 'many');
-  await isRefused('no grant fits company:many: the provider did not send all groups', 'company:many');
+  await isRefused('no grant matches company:many: the provider did not send all groups', 'company:many');
   await begin();
   await answerProvider(page, 'bob');
-  await isRefused('no grant fits company:bob: groups has "<b>bank"', 'company:bob');
+  await isRefused('no grant matches company:bob: groups has "<b>bank"', 'company:bob');
   await browser.picture(page, 'not-signed-in');
   await page.getByRole('link', { name: 'Try again' }).click();
   await page.getByRole('dialog', { name: 'Sign in' }).waitFor();
@@ -277,7 +277,7 @@ test('a new key is fetched once, and unknown ones do not have the provider asked
   assert.equal(keyFetches(), before + 1);
   for (let times = 0; times < 10; times += 1) assert.equal(await ask(signed({ ...old, kid: `${times}` }, company.claims('ann'))), 401);
   assert.ok(keyFetches() <= before + 1 + Math.floor((Date.now() - began) / 60_000));
-  assert.deepEqual(await audited(), Array(10).fill('refused | failure | no key of the provider has signed the token'));
+  assert.deepEqual(await audited(), Array(10).fill("refused | failure | the token is not signed by any of the provider's keys"));
 
   // Sign-ins do not wait for that minute.
   const page = await browser.page(`${url}/robots.txt`, { mayFail: true });
@@ -299,7 +299,7 @@ test('with the provider away, sessions, tokens and passwords go on, also after a
   // Between the way back and the call for the token.
   company.changeAnswer = () => (company.isAway = partner.isAway = true);
   await answerProvider(waiting, 'ann');
-  await waiting.getByText('the provider cannot be asked now').waitFor();
+  await waiting.getByText('the SSO provider is unavailable').waitFor();
   assert.equal((await audited()).length, 1);
 
   assert.equal(await who(page), 'company:ann in 1:0');
@@ -313,7 +313,7 @@ test('with the provider away, sessions, tokens and passwords go on, also after a
 
   await waiting.getByRole('link', { name: 'Try again' }).click();
   const form = waiting.getByRole('dialog', { name: 'Sign in' });
-  await form.getByLabel('Name').fill('local');
+  await form.getByLabel('Username').fill('local');
   await form.getByLabel('Password').fill(PASSWORD);
   await waiting.keyboard.press('Enter');
   await form.waitFor({ state: 'detached' });

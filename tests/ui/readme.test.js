@@ -18,8 +18,7 @@ after(() => browser.close());
 test('the README shows the page of a trace', async () => {
   const page = await browser.page(`trace/${PLANTED.slow}`, { width: 1280 });
   await page.setViewportSize({ width: 1280, height: 600 });
-  // The details say "Usually", too, and are there before it.
-  await page.getByRole('region', { name: 'Unusual here' }).getByText('usually').first().click();
+  await page.getByRole('region', { name: 'Anomalies' }).getByText('usually').first().click();
   await page.getByText('db.query.text').waitFor();
   const picture = await page.screenshot({ animations: 'disabled', caret: 'initial' });
   if (process.env['VT_README_PICTURE']) await writeFile(PICTURE, picture);

@@ -48,16 +48,16 @@ after(() => browser.close(server).finally(() => rm(folder, { recursive: true, fo
 
 test('the status leads to the days, which fit on a phone', async () => {
   const page = await browser.page(`${server.url}/ui/status`, { width: 375 });
-  await page.getByText('1 whole, 1 thinned').waitFor();
+  await page.getByText('1 full, 1 downsampled').waitFor();
   await page.getByRole('link', { name: '2 days' }).click();
   const row = page.getByRole('row', { name: new Date(OLD).toISOString().slice(0, 10) });
-  assert.match((await row.textContent()) ?? '', /Thinned3.*\d\.\d\dthinned from 30 spans, can be undone until/);
-  await page.getByText('Traces that a rule finds stay (<b>errors</b>). All other traces are deleted.').waitFor();
+  assert.match((await row.textContent()) ?? '', /Downsampled3.*\d\.\d\ddownsampled from 30 spans, can be undone until/);
+  await page.getByText('Traces that match a rule are kept (<b>errors</b>). All other traces are deleted.').waitFor();
   await accessible(page);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth));
 });
 
 test('a trace that is gone names thinning', async () => {
   const page = await browser.page(`${server.url}/ui/trace/${idOf(1)}`);
-  await page.getByText('thinning may have deleted it').waitFor();
+  await page.getByText('downsampling may have deleted it').waitFor();
 });

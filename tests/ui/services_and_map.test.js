@@ -82,13 +82,13 @@ test('what has changed comes first, and a service is found by its name', async (
   await page.keyboard.press('/');
   await page.keyboard.type('ship');
   await page.keyboard.press('Enter');
-  await page.getByText('95 % under 20.0 s, usually 20.0 ms').waitFor();
+  await page.getByText('p95 20.0 s, usually 20.0 ms').waitFor();
 });
 
 test('a service shows its durations over time, when a version came, and that it is worse', async () => {
   const page = await visit('services?service=pricing');
   await page.getByRole('row', { name: /2\.0\.0 70× slower than 1\.0\.0/ }).waitFor();
-  await page.locator('.service-charts').getByRole('img', { name: '95 % took under 10.0 ms to 700 ms' }).waitFor();
+  await page.locator('.service-charts').getByRole('img', { name: 'p95 over time, from 10.0 ms to 700 ms' }).waitFor();
   await page.locator('.chart-mark-label', { hasText: '2.0.0' }).first().waitFor();
 });
 
@@ -102,15 +102,15 @@ test('a word is found in messages, events and fields, also of spans that are no 
   const page = await visit('');
   const field = page.getByRole('combobox', { name: /^Filter/ });
   await field.fill('timeout');
-  for (const name of ['text has timeout 31', 'message has timeout 30', 'event exception.type has timeout 1'])
+  for (const name of ['text contains timeout 31', 'message contains timeout 30', 'event exception.type contains timeout 1'])
     await page.getByRole('option', { name, exact: true }).waitFor();
   await field.press('Enter');
-  await page.getByRole('button', { name: 'text has timeout', exact: true }).waitFor();
+  await page.getByRole('button', { name: 'text contains timeout', exact: true }).waitFor();
   await page.locator('.traces tbody tr').nth(30).waitFor();
-  await page.getByRole('button', { name: 'Remove text has timeout' }).click();
+  await page.getByRole('button', { name: 'Remove text contains timeout' }).click();
   await field.fill('pigeon (v');
   await field.press('Enter');
-  await page.getByRole('button', { name: 'text has pigeon (v', exact: true }).waitFor();
+  await page.getByRole('button', { name: 'text contains pigeon (v', exact: true }).waitFor();
   await page.locator('.traces tbody tr').nth(1).waitFor({ state: 'detached' });
   await page
     .locator(`.traces a[href*="${traceOf(7)}"]`)
@@ -140,8 +140,8 @@ test('a time that is typed wrongly is named, and Set stays in the window', async
   await page.getByRole('button', { name: /^1h/ }).click();
   await page.keyboard.type('14:00 - 25:61');
   await page.keyboard.press('Enter');
-  await page.getByRole('alert').getByText('“25:61” is no time.').waitFor();
-  const box = await page.getByRole('button', { name: 'Set', exact: true }).boundingBox();
+  await page.getByRole('alert').getByText('“25:61” is not a valid time.').waitFor();
+  const box = await page.getByRole('button', { name: 'Apply', exact: true }).boundingBox();
   assert.ok(box && box.x + box.width <= 1000);
 });
 
@@ -169,7 +169,7 @@ test('Status says nothing of spans per second until it has measured them', async
   const page = await visit('live');
   await page.clock.install();
   await page.goto(`${server.url}/ui/status`);
-  await page.getByText('is being measured').waitFor();
+  await page.getByText('measuring …').waitFor();
   await page.clock.fastForward(10_000);
   await page.getByText('0 spans per second').waitFor();
 });

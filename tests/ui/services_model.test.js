@@ -27,9 +27,9 @@ test('what differs by chance has not changed', () => {
     said(changesOf(measured('a', now, before), []));
   assert.equal(of({ count: 1100, failed: 0.016, p95: 1.3e7 }), '');
   assert.equal(of({ count: 40, failed: 0.05, p95: 2e7 }, { count: 25, failed: 0 }), '');
-  assert.equal(of({ failed: 0.5, p95: 2.5e7 }), 'fails more, 2.5× slower');
+  assert.equal(of({ failed: 0.5, p95: 2.5e7 }), 'more errors, 2.5× slower');
   assert.equal(of({ count: 400 }), 'fewer requests');
-  assert.equal(of({ count: 0 }), 'no requests any more');
+  assert.equal(of({ count: 0 }), 'requests stopped');
 });
 
 test('a jump counts before it moves the numbers of the whole range, and until it is over', () => {
@@ -38,14 +38,14 @@ test('a jump counts before it moves the numbers of the whole range, and until it
   const of = (/** @type {Mark[]} */ marks) => said(changesOf(measured('a', {}, {}), marks));
   assert.equal(of([mark('slower', 14n)]), 'slower since 00:14');
   assert.equal(of([mark('slower', 14n), mark('recovered', 20n)]), '');
-  assert.equal(of([mark('failing', 14n), mark('recovered', 20n), mark('failing', 30n)]), 'fails more since 00:30');
+  assert.equal(of([mark('failing', 14n), mark('recovered', 20n), mark('failing', 30n)]), 'more errors since 00:30');
 });
 
 test('a version is held against the one before it, whatever they are called', () => {
   const each = (/** @type {ReturnType<typeof measured>[]} */ all) => all.map((one) => said(againstOlder(one, all)));
   const slow = { p95: 7e8 };
   assert.deepEqual(each([measured('f00', {}, {}), measured('abc', slow, null, [0, 1])]), ['', '70× slower than f00']);
-  assert.deepEqual(each([measured('1.9', {}, {}), measured('1.10', { failed: 0.4 }, {})]), ['', 'fails more than 1.9']);
+  assert.deepEqual(each([measured('1.9', {}, {}), measured('1.10', { failed: 0.4 }, {})]), ['', 'more errors than 1.9']);
   assert.deepEqual(each([measured('1', slow, slow), measured('2', {}, null)]), ['', ''], 'the new one is better');
   const replaced = measured('1', { count: 0, p50: NaN, p95: NaN, failed: NaN }, {}, []);
   assert.deepEqual(each([replaced, measured('2', slow, null)]), ['', '70× slower than 1']);

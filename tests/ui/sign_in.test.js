@@ -43,10 +43,10 @@ after(async () => {
 test('people sign in once, and sign out', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const form = page.getByRole('dialog', { name: 'Sign in' });
-  await form.getByLabel('Name').fill('ann');
+  await form.getByLabel('Username').fill('ann');
   await form.getByLabel('Password').fill('wrong');
   await form.getByRole('button', { name: 'Sign in' }).click();
-  await form.getByText('the name or the password is wrong').waitFor();
+  await form.getByText('wrong username or password').waitFor();
   await browser.picture(page, 'sign-in');
   await accessible(page);
   await form.getByLabel('Password').fill('open sesame');
@@ -71,12 +71,12 @@ test('people sign in once, and sign out', async () => {
 test('a user who may read nothing is told so once, and can sign out', async () => {
   const page = await browser.page(`${server.url}/ui/`, { mayFail: true });
   const form = page.getByRole('dialog', { name: 'Sign in' });
-  await form.getByLabel('Name').fill('collector');
+  await form.getByLabel('Username').fill('collector');
   await form.getByLabel('Password').fill('open sesame');
   await page.keyboard.press('Enter');
-  const other = page.getByRole('button', { name: 'Sign in as somebody else' });
+  const other = page.getByRole('button', { name: 'Sign in as another user' });
   await other.waitFor();
-  assert.equal(await page.getByText('Your user may not read spans').count(), 1);
+  assert.equal(await page.getByText('You cannot read spans').count(), 1);
   await page.getByRole('button', { name: 'Menu' }).click();
   await page.getByRole('button', { name: 'Sign out' }).waitFor();
   await page.keyboard.press('Escape');

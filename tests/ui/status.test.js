@@ -24,11 +24,11 @@ test('days that a shorter retention has put into the bin are shown until they ar
   await send(server.url, [{ trace: 'a'.repeat(32), id: 'b'.repeat(16), service: 'shop', name: 'pay', kind: 2, start: old, duration: 1 }]);
   await keepFor('1d');
   const page = await browser.page(`${server.url}/ui/status`);
-  const bin = page.locator('.figures > div', { hasText: 'In the bin' });
+  const bin = page.locator('.figures > div', { hasText: 'In the trash' });
   assert.equal(await bin.locator('.value').textContent(), new Date(old).toISOString().slice(0, 10));
-  await bin.getByText(/^1 span: out of sight, and deleted from .*\d\d:\d\d/).waitFor();
+  await bin.getByText(/^1 span: hidden from queries, and deleted after .*\d\d:\d\d/).waitFor();
   await keepFor('7d');
   await page.reload();
-  await page.getByText('first span').waitFor();
+  await page.getByText('oldest span').waitFor();
   assert.equal(await bin.count(), 0);
 });

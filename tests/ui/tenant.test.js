@@ -48,7 +48,7 @@ test('who names no tenant reads which one it is, and finds the way back to it', 
   await shown('0:0');
   await page.goForward();
   await shown('shop');
-  await page.getByRole('link', { name: 'Traces', exact: true }).first().click();
+  await page.getByRole('link', { name: 'vt', exact: true }).click();
   await shown('shop');
   await button.click();
   // The button of the time range may have that in its name, too: from 10:00 to 10:09, for one.
@@ -104,7 +104,7 @@ test('users are offered their own tenants, and no picker where they have one', a
 
   await comeAs('account');
   await button.click();
-  await panel.getByLabel('Another tenant').fill('7:5');
+  await panel.getByLabel('Other tenant').fill('7:5');
   await page.keyboard.press('Enter');
   await shown('7:5');
 

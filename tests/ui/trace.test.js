@@ -23,7 +23,7 @@ const isSelected = (page, name) => selected(page).and(page.getByRole('row', { na
 /** @param {Page} page */
 const details = (page) => page.getByRole('complementary', { name: 'Details' });
 /** The first of *Unusual here*, once the past has been asked. @param {Page} page @param {RegExp} text */
-const firstCause = (page, text) => page.getByRole('region', { name: 'Unusual here' }).getByRole('button').first().filter({ hasText: text });
+const firstCause = (page, text) => page.getByRole('region', { name: 'Anomalies' }).getByRole('button').first().filter({ hasText: text });
 
 test('each planted cause comes first, and a click selects it', async () => {
   for (const [id, cause, row] of /** @type {const} */ ([
@@ -31,7 +31,7 @@ test('each planted cause comes first, and a click selects it', async () => {
     [PLANTED.failing, /checkout POST payment-gateway.*connection refused/, /^checkout, POST payment-gateway/],
     [
       PLANTED.repeated,
-      new RegExp(`cart GET /price.*×${PLANTED.repeatedCalls}, one after the other`),
+      new RegExp(`cart GET /price.*×${PLANTED.repeatedCalls}, sequential`),
       new RegExp(`^cart, GET /price, ${PLANTED.repeatedCalls} calls`),
     ],
   ])) {
@@ -48,11 +48,11 @@ test('details show the attributes of the selected span, and lead on', async () =
   await details(page)
     .getByRole('button', { name: `db.namespace ${PLANTED.slowDatabase}` })
     .click();
-  await details(page).getByRole('button', { name: 'Who else?' }).click();
+  await details(page).getByRole('button', { name: 'Count matches' }).click();
   await details(page)
     .getByRole('link', { name: /spans in .* traces/ })
     .waitFor();
-  const keep = await details(page).getByRole('link', { name: 'Keep only' }).getAttribute('href');
+  const keep = await details(page).getByRole('link', { name: 'Include' }).getAttribute('href');
   assert.equal(new URL(keep ?? '', page.url()).searchParams.get('q'), `"span_attr:db.namespace":="${PLANTED.slowDatabase}"`);
   await browser.picture(page, 'trace');
 });
@@ -103,7 +103,7 @@ test('find takes filters, and says what is wrong with one', async () => {
   await field.fill('duration:>quick');
   await page.locator('.find.wrong').waitFor();
   await field.fill('nowhere');
-  await page.getByText('nothing found').waitFor();
+  await page.getByText('no matches').waitFor();
 });
 
 test('find takes comparisons as the pages write them', async () => {
@@ -119,7 +119,7 @@ test('find takes comparisons as the pages write them', async () => {
     'span.kind = client && duration < 1h',
   ]) {
     await field.fill('duration > 1h');
-    await page.getByText('nothing found').waitFor();
+    await page.getByText('no matches').waitFor();
     await field.fill(typed);
     await page
       .locator('.find')
@@ -187,9 +187,9 @@ test('a missing parent and clocks that differ are told', async () => {
   const orphan = await browser.page(`trace/${PLANTED.orphan}`);
   await orphan.getByText(/not stored: not sampled, not sent, or lost/).waitFor();
   const skewed = await browser.page(`trace/${PLANTED.skewed}`);
-  await skewed.getByText('Clocks differ, and were corrected: 1 span of catalogue moved 20.0 ms later.').waitFor();
-  await skewed.getByRole('button', { name: 'Show a span that was moved' }).click();
-  await details(skewed).getByText('Shown 20.0 ms later than it says').waitFor();
+  await skewed.getByText('Clock skew was corrected: 1 span of catalogue moved 20.0 ms later.').waitFor();
+  await skewed.getByRole('button', { name: 'Show an adjusted span' }).click();
+  await details(skewed).getByText('Shown 20.0 ms later than reported').waitFor();
   const beyond = await tree(skewed).evaluate((element) => element.scrollHeight - element.clientHeight);
   assert.equal(beyond, 0, 'two rows do not scroll');
 });
@@ -215,7 +215,7 @@ test('a wait in a queue is named and drawn, and the trace opens at its request',
   await page.waitForURL(/zoom=all/);
   const [line, lane] = await Promise.all(['.span-wait', '.span-lane'].map((part) => selected(page).locator(part).boundingBox()));
   assert.ok(line && lane && line.height <= 2 && line.width > lane.width * 0.9);
-  await page.getByRole('button', { name: 'The request' }).click();
+  await page.getByRole('button', { name: 'Zoom to request' }).click();
   await page.waitForURL((url) => !url.search.includes('zoom='));
 });
 
@@ -247,7 +247,7 @@ test('a long value opens wide, with its JSON laid out', async () => {
     { trace, id: '00000000000000a1', service: 'shop', name: 'get', kind: 2, start: Date.now() - 600_000, duration: 9, attributes },
   ]);
   const page = await browser.page(`trace/${trace}`);
-  await details(page).getByRole('button', { name: 'All of it: order' }).click();
+  await details(page).getByRole('button', { name: 'Show all: order' }).click();
   const whole = page.getByRole('dialog', { name: 'order' }).getByRole('region');
   assert.equal(await whole.textContent(), JSON.stringify(JSON.parse(attributes.order), null, 2));
   assert.ok(((await whole.boundingBox())?.width ?? 0) > 1000);
@@ -262,7 +262,7 @@ test('links lead both ways, and a linked trace lies in the same timeline', async
     .getByRole('row', { name: /orders publish/ })
     .click();
   await page.getByRole('button', { name: '1 linked trace' }).waitFor();
-  await details(page).getByText('named by mailer confirm order').waitFor();
+  await details(page).getByText('linked from mailer confirm order').waitFor();
   await details(page).getByRole('button', { name: 'Show below' }).click();
   await tree(page)
     .getByRole('row', { name: /^mailer, confirm order/ })
@@ -276,7 +276,7 @@ test('links lead both ways, and a linked trace lies in the same timeline', async
   await details(page).getByRole('link', { name: 'Open' }).click();
   await page.getByRole('heading', { name: 'mailer confirm order' }).waitFor();
   await details(page)
-    .getByText(/leads to trace/)
+    .getByText(/links to trace/)
     .waitFor();
 });
 
@@ -344,7 +344,7 @@ test('a reload shows linked traces where they were, and the span that was select
 
 test('texts that look like HTML stay texts in every view', async () => {
   const page = await browser.page(`trace/${PLANTED.markup}`);
-  for (const view of ['Timeline', 'Flame', 'Operations', 'Events']) {
+  for (const view of ['Timeline', 'Flame graph', 'Operations', 'Events']) {
     await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click();
     await page.waitForFunction((name) => document.querySelector('.trace-page .tabs [aria-current]')?.textContent === name, view);
     if (view === 'Events') await page.getByRole('cell', { name: PLANTED.markupText }).first().waitFor();
@@ -377,15 +377,15 @@ test('operations are in the order of the address, also after Back', async () => 
 
 test('an unknown trace says where was searched', async () => {
   const page = await browser.page('trace/00000000000000000000000000000bad');
-  await page.getByText('This trace is not stored').waitFor();
+  await page.getByText('Trace not found').waitFor();
   await page.getByRole('button', { name: 'Try again' }).waitFor();
   const wrong = await browser.page('trace/hello');
-  await wrong.getByText('This is no trace id').waitFor();
+  await wrong.getByText('Invalid trace ID').waitFor();
 });
 
 test('every view is accessible in both themes, and fits a small window and a phone', async () => {
   const page = await browser.page(`trace/${PLANTED.failing}`);
-  for (const view of ['Timeline', 'Flame', 'Operations', 'Events']) {
+  for (const view of ['Timeline', 'Flame graph', 'Operations', 'Events']) {
     await page.getByRole('link', { name: view, exact: true }).click();
     await details(page).getByText('http.route').waitFor();
     await browser.look(page, `trace-${view.toLowerCase()}`);
@@ -398,7 +398,7 @@ test('an attribute can be shown in the rows', async () => {
   await details(page)
     .getByRole('button', { name: /enduser.id/ })
     .click();
-  await details(page).getByRole('button', { name: 'In the rows' }).click();
+  await details(page).getByRole('button', { name: 'Show in rows' }).click();
   await tree(page)
     .getByRole('row', { name: /^shop, POST \/orders, .*, user-\d+/ })
     .waitFor();
@@ -499,7 +499,7 @@ test('a young trace completes itself', async () => {
   await tree(page)
     .getByRole('row', { name: /came later/ })
     .waitFor();
-  await page.getByText('1 span came since you opened it').waitFor();
+  await page.getByText('1 span arrived since you opened it').waitFor();
 });
 
 test('details stay as they are when a span comes that began earlier', async () => {
@@ -515,7 +515,7 @@ test('details stay as they are when a span comes that began earlier', async () =
   const copy = details(page).getByRole('button', { name: 'Copy', exact: true });
   await copy.waitFor();
   await send(server, [{ trace, id: root, service: 'shop', name: 'came later', kind: 2, start, duration: 1000 }]);
-  await page.getByText('1 span came since you opened it').waitFor();
+  await page.getByText('1 span arrived since you opened it').waitFor();
   await page.waitForTimeout(500);
   assert.ok(await copy.isVisible());
 });
@@ -533,7 +533,7 @@ test('an event leads to its span, also after others came that began earlier', as
   const span = page.getByRole('button', { name: 'cart read', exact: true });
   await span.waitFor();
   await send(server, [{ trace, id: root, service: 'shop', name: 'came later', kind: 2, start, duration: 1000 }]);
-  await page.getByText('1 span came since you opened it').waitFor();
+  await page.getByText('1 span arrived since you opened it').waitFor();
   await span.click();
   await details(page).getByRole('heading', { name: 'read', exact: true }).waitFor();
 });
@@ -576,7 +576,7 @@ test('a dropped file opens as a trace', async () => {
   await firstCause(page, /POST payment-gateway.*connection refused/).click();
   await details(page).getByText('443', { exact: true }).waitFor();
   await page.reload();
-  await page.getByText('The file is not here any more').waitFor();
+  await page.getByText('The file is no longer loaded').waitFor();
 });
 
 /** Where times count, the shortest of three tries: the others had to wait for something else. @param {() => Promise<number>} measure */

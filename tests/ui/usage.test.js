@@ -39,7 +39,7 @@ async function names(page, title) {
 test('a row leads to the next question about it', async () => {
   const page = await browser.page(`${server.url}/ui/usage`);
   assert.deepEqual((await names(page, 'Service')).slice(0, 2), ['reports', 'shop']);
-  assert.match((await page.locator('.usage-sum').textContent()) ?? '', /kB200 spans\d\.\d\d EUR a month/);
+  assert.match((await page.locator('.usage-sum').textContent()) ?? '', /kB200 spans\d\.\d\d EUR per month/);
   await page.getByRole('img', { name: /by the hour/ }).waitFor();
   await accessible(page);
   await page.getByRole('link', { name: 'shop' }).click();
@@ -48,7 +48,7 @@ test('a row leads to the next question about it', async () => {
   await page.locator('.usage-sum b', { hasText: /^[4-6]\d\.\d kB/ }).waitFor();
   await page.getByRole('link', { name: 'db.query.text' }).click();
   assert.deepEqual(await names(page, 'Service'), ['reports', 'shop']);
-  await page.getByRole('textbox', { name: 'By the values of an attribute' }).fill('team');
+  await page.getByRole('textbox', { name: 'Group by attribute value' }).fill('team');
   await page.keyboard.press('Enter');
   assert.deepEqual(await names(page, 'team'), ['blue', '<b>red</b>']);
 });

@@ -66,8 +66,8 @@ test('some requests are slow: the slowest, what they share, and where their time
   const first = firstValue(page);
   await first.waitFor();
   await first.hover();
-  await by.click(first.getByRole('button', { name: 'Keep only' }));
-  await by.click(page.getByRole('link', { name: 'Where time goes' }));
+  await by.click(first.getByRole('button', { name: 'Include' }));
+  await by.click(page.getByRole('link', { name: 'Time breakdown' }));
   const most = page.locator('.spent tbody tr').first();
   await most.waitFor();
   assert.match(await most.innerText(), /SELECT stock/);
@@ -104,7 +104,7 @@ test('is the new version fine: versions side by side', async () => {
 test('nothing known: what stands out is on the first page, and tells its cause', async () => {
   const page = await browser.page('');
   const by = clicks();
-  await by.click(page.getByRole('region', { name: 'Standing out' }).getByRole('link', { name: /^checkout/ }));
+  await by.click(page.getByRole('region', { name: 'Anomalies' }).getByRole('link', { name: /^checkout/ }));
   const first = firstValue(page);
   await first.waitFor();
   assert.match(await first.innerText(), FAILING_VERSION);

@@ -41,7 +41,7 @@ modernise();
 onUnknownUser(async () => (await import('./frame/sign_in.js')).signIn());
 fill(
   document.body,
-  make('a', { class: 'skip', href: '#main', onclick: skip }, 'To the content'),
+  make('a', { class: 'skip', href: '#main', onclick: skip }, 'Skip to content'),
   bar(forever),
   rangeNote(forever),
   estimatesNote(),
@@ -67,7 +67,7 @@ async function open() {
   close();
   close = () => {};
   if (!folder) {
-    fill(main, notice('There is no such page', make('p', {}, make('a', { href: base() }, 'Explore'))));
+    fill(main, notice('Page not found', make('p', {}, make('a', { href: base() }, 'Explore'))));
     return;
   }
   try {

@@ -20,13 +20,13 @@ import { firstValues, valueTable } from './values.js';
 const USUAL = 'usual';
 const VIEWS = [
   ['', 'Largest difference'],
-  ['tree', 'As a tree'],
+  ['tree', 'Tree'],
   ['attributes', 'Attributes'],
 ];
 
 /** @param {HTMLElement} root @param {Page} page */
 export function open(root, page) {
-  document.title = 'Compare · Traces';
+  document.title = 'Compare · vt';
   const element = make('div', { class: 'compare' });
   fill(root, element);
   const part = new Part(element, page.signal);
@@ -43,7 +43,7 @@ export function open(root, page) {
     if (!a) {
       // Back may have left traces that are still being read.
       part.cancel();
-      return fill(part.body, notice('Which traces?', form('', '')));
+      return fill(part.body, notice('Choose two traces to compare', form('', '')));
     }
     void part.show(
       (signal) => json('ui/compare', { a, b }, { signal }),
@@ -66,10 +66,10 @@ function missing(what, a, b) {
   if (what === USUAL)
     return notice(
       'Nothing to compare with',
-      make('p', {}, 'In the hour before this trace there was no other request of its kind.'),
+      make('p', {}, 'No other request of this operation was found in the hour before this trace.'),
       form(a, ''),
     );
-  return notice('This trace is not stored', make('p', { class: 'server' }, what === 'a' ? a : b), what === 'a' ? form('', b) : form(a, ''));
+  return notice('Trace not found', make('p', { class: 'server' }, what === 'a' ? a : b), what === 'a' ? form('', b) : form(a, ''));
 }
 
 /**
@@ -80,14 +80,14 @@ function draw(body, a, b, found) {
   const usual = b === USUAL;
   const how = {
     usual,
-    names: { a: 'This trace', b: usual ? 'Usual' : 'Other trace' },
+    names: { a: 'This trace', b: usual ? 'Baseline' : 'Other trace' },
     colours: places(found.steps.map((step) => step.service)),
   };
   const list = make('div', { class: 'scroll' });
   const more = found.a.duration - found.b.duration;
   const views = make(
     'nav',
-    { class: 'tabs', 'aria-label': 'Views of the comparison' },
+    { class: 'tabs', 'aria-label': 'Comparison views' },
     VIEWS.map(([view = '', title]) => make('button', { type: 'button', 'data-view': view, onclick: () => change({ view }) }, title)),
   );
   const show = () => {
@@ -117,7 +117,7 @@ function draw(body, a, b, found) {
       'div',
       { class: 'line' },
       views,
-      make('span', { class: 'push second small' }, usual ? 'Calls and times of the usual one are medians.' : ''),
+      make('span', { class: 'push second small' }, usual ? 'Baseline calls and durations are medians.' : ''),
     ),
     list,
   );
@@ -141,8 +141,8 @@ function usualSide({ b, others }) {
   return make(
     'div',
     { class: 'compared' },
-    make('span', { class: 'second small' }, 'Usual'),
-    make('span', { class: 'cut' }, `The middle of ${counted(others, 'trace')} from the hour before`),
+    make('span', { class: 'second small' }, 'Baseline'),
+    make('span', { class: 'cut' }, `Median of ${counted(others, 'trace')} from the preceding hour`),
     numbers(b),
   );
 }
@@ -163,7 +163,7 @@ function form(a, b) {
       'label',
       { class: 'field' },
       label,
-      make('input', { name, value, 'aria-label': `Id of ${label}`, spellcheck: 'false', autocomplete: 'off' }),
+      make('input', { name, value, 'aria-label': `ID of ${label}`, spellcheck: 'false', autocomplete: 'off' }),
     );
   return make(
     'form',
@@ -177,7 +177,7 @@ function form(a, b) {
       },
     },
     field('a', 'this trace', a),
-    field('b', 'another, or “usual”', b || USUAL),
+    field('b', 'another trace, or “usual”', b || USUAL),
     make('button', { class: 'button' }, 'Compare'),
   );
 }

@@ -33,10 +33,10 @@ export function stepTable({ steps: all, by_difference: order }, how) {
     const rest = all.length - Math.min(differ.length, MOST);
     if (rest > 0)
       body.append(
-        make('tr', {}, make('td', { colspan: '6', class: 'second small' }, `${counted(rest, 'more step')} with no difference to speak of`)),
+        make('tr', {}, make('td', { colspan: '6', class: 'second small' }, `${counted(rest, 'more step')} with no significant difference`)),
       );
   }
-  const bars = how.tree ? 'whole time of each step' : 'time of each step without its children';
+  const bars = how.tree ? 'total time of each step' : 'self time of each step';
   return table('steps', ['Step', ...numeric(how.names.a, how.names.b, 'Difference'), [bars, 'wide'], ['Calls', 'n calls']], [body]);
 }
 

@@ -53,7 +53,7 @@ export function firstValues(found, how) {
         'span',
         { class: 'cut' },
         make('b', {}, text(value.a)),
-        how.usual ? ', usually ' : ', there ',
+        how.usual ? ', usually ' : ', other trace: ',
         text(value.b),
         agreeing(value, how),
       ),
@@ -61,7 +61,7 @@ export function firstValues(found, how) {
   const cards = withSteps(near.slice(0, FIRST), found.steps).map(card);
   showAnswers(
     element,
-    { title: 'Differs, too', against: `${cards.length} of ${counted(found.values.length, 'attribute')}`, nothing: [] },
+    { title: 'Other differences', against: `${cards.length} of ${counted(found.values.length, 'attribute')}`, nothing: [] },
     cards,
   );
   return element;
@@ -81,13 +81,15 @@ export function valueTable(found, how) {
   const { values, steps_with_values: read } = found;
   const said = [
     values.length === 0 && read > 0 && 'No attribute differs.',
-    values.length > MOST && `The first ${MOST} of ${count(values.length)}.`,
-    read > 0 ? `Compared: the longest call in each of the ${counted(read, 'common step')} that differ most.` : 'No step is in both.',
-    how.usual && 'A value is usual if more than half of the traces have it.',
+    values.length > MOST && `Showing the first ${MOST} of ${count(values.length)}.`,
+    read > 0
+      ? `Compared: the longest call in each of the ${counted(read, 'common step')} that differ most.`
+      : 'The traces have no step in common.',
+    how.usual && 'A value is the baseline if more than half of the traces have it.',
   ];
   return [
     values.length > 0 &&
-      table('values fixed', ['Of', 'Attribute', how.names.a, how.names.b], withSteps(values.slice(0, MOST), found.steps).map(line)),
+      table('values fixed', ['Step', 'Attribute', how.names.a, how.names.b], withSteps(values.slice(0, MOST), found.steps).map(line)),
     make('p', { class: 'note' }, said.filter(Boolean).join(' ')),
   ];
 }

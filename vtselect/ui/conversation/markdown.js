@@ -159,5 +159,5 @@ function marked({ 0: whole, groups = {} }) {
   if (struck) return [element('s', inline(struck))];
   if (!URL.canParse(to)) return [whole];
   const props = { href: to, target: '_blank', rel: 'noreferrer' };
-  return [element('a', [...(picture ? ['Picture: '] : []), ...inline(label ?? ''), ` (${new URL(to).host})`], props)];
+  return [element('a', [...(picture ? ['Image: '] : []), ...inline(label ?? ''), ` (${new URL(to).host})`], props)];
 }

@@ -28,10 +28,13 @@ export function open(root, { signal }) {
     const asked = JSON.stringify([id, until, get('tenant')]);
     if (asked === shown) return goToTurn();
     shown = asked;
-    document.title = `Conversation ${id} · Traces`;
+    document.title = `Conversation ${id} · vt`;
     if (!id) {
       part.cancel();
-      return fill(part.body, notice('Which conversation?', make('p', {}, 'The page of a trace leads here if its spans name one.')));
+      return fill(
+        part.body,
+        notice('No conversation selected', make('p', {}, 'Open a conversation from a trace whose spans have a conversation ID.')),
+      );
     }
     void part.show(
       async (stop) => {
@@ -52,9 +55,13 @@ export function open(root, { signal }) {
 /** @param {string} id */
 const unknown = (id) =>
   notice(
-    'This conversation is not stored',
+    'Conversation not found',
     make('p', { class: 'server' }, id),
-    make('p', {}, 'No trace with a model, a tool or an agent names it. It may still be arriving, or belong to another tenant.'),
+    make(
+      'p',
+      {},
+      'No trace with model, tool or agent spans has this conversation ID. It may still be arriving, or belong to another tenant.',
+    ),
   );
 
 /** @param {string} id @param {Transcript} transcript @param {AbortSignal} signal */
@@ -63,7 +70,7 @@ function whole(id, transcript, signal) {
   const entries = byTurn(transcript);
   const failed = turns.filter((turn) => turn.failed).length;
   const some = (earlierUntil || get('until')) && [
-    make('span', { class: 'second' }, 'It has more turns than these, and than the sums are of.'),
+    make('span', { class: 'second' }, 'This conversation has more turns. The totals cover only the turns shown.'),
     earlierUntil && button('Earlier turns', () => change({ until: earlierUntil, turn: null }), 'act'),
     get('until') && button('Latest turns', () => change({ until: null, turn: null }), 'act'),
   ];
@@ -145,7 +152,7 @@ function section(turn, at, entries, { currency, signal }) {
       make('span', { class: 'second small' }, dotted([began, duration(turn.duration), briefOf(turn, currency), trouble(turn)])),
       make(
         'a',
-        { class: `act small push cut s${place(turn.service)}`, href: link(trace), title: 'Its trace' },
+        { class: `act small push cut s${place(turn.service)}`, href: link(trace), title: 'Open trace' },
         make('span', { class: 'mark' }),
         turn.service,
         ' ',

@@ -35,7 +35,7 @@ export function said(excerpt, { lines, isMarkdown }, signal) {
   const draw = () => {
     body.classList.toggle('shortened', isLong && !isOpen);
     more.setAttribute('aria-expanded', String(isOpen));
-    more.textContent = isOpen ? 'Less' : `All of it${whole ? `, ${bytes(whole.bytes)}` : ''}`;
+    more.textContent = isOpen ? 'Show less' : `Show all${whole ? `, ${bytes(whole.bytes)}` : ''}`;
     more.hidden = isOpen && !isLong;
   };
   const toggle = async () => {

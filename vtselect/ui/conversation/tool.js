@@ -38,11 +38,11 @@ export function toolCall(tool, within, setting) {
     ),
     short === null && data('Arguments', tool.arguments),
     tool.failure !== null && part('Failed', [failureLine(tool.failure), tool.cause && cause(tool.cause, setting)]),
-    tool.spans.length > 0 && part('Behind it', behind(tool, setting)),
+    tool.spans.length > 0 && part('Child spans', behind(tool, setting)),
     within,
-    tool.resultIsAnswer && part('Result', note('the answer above')),
+    tool.resultIsAnswer && part('Result', note('the response above')),
     tool.result?.text !== tool.failure && data('Result', tool.result),
-    data('Model got', tool.told),
+    data('To model', tool.told),
   );
 }
 
@@ -58,7 +58,7 @@ const cause = ({ span, service, name }, { href }) =>
   make(
     'a',
     { class: 'act cause', href: href(span), 'data-span': span },
-    'It began in ',
+    'Originated in ',
     make('bdi', {}, service),
     ' ',
     make('b', {}, name),

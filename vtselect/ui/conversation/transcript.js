@@ -62,7 +62,7 @@ const row = (kind, who, span, ...what) =>
 function earlier(run, setting) {
   const entries = run.map(({ earlier: _, ...entry }) => /** @type {Nested} */ (entry));
   const results = run.filter((entry) => entry.kind === 'tool' && entry.result).length;
-  const summary = make('summary', {}, `${counted(run.length + results, 'message')} from before`);
+  const summary = make('summary', {}, `${counted(run.length + results, 'earlier message')}`);
   return row('history', 'Earlier', null, make('details', {}, summary, entryList(entries, setting)));
 }
 
@@ -118,7 +118,7 @@ function callLine(call, { href, currency }) {
   const facts = [
     ...tokensInWords(call.tokens),
     call.firstTokenSeconds !== null && `first token after ${duration(call.firstTokenSeconds * 1e9)}`,
-    call.repeated > 0 && `${counted(call.repeated, 'message')} from above sent again`,
+    call.repeated > 0 && `${counted(call.repeated, 'earlier message')} resent as context`,
   ].filter(Boolean);
   return make(
     'a',
@@ -128,7 +128,7 @@ function callLine(call, { href, currency }) {
       call.operation === 'embeddings' && 'embeddings',
       brief(call, currency),
       duration(call.duration),
-      call.repeated > 0 && `with ${counted(call.repeated, 'message')} from above`,
+      call.repeated > 0 && `${counted(call.repeated, 'earlier message')} as context`,
     ]),
   );
 }
@@ -138,9 +138,9 @@ function endOfCall({ failure, finishReason, isCut }) {
   const warning = (/** @type {string} */ text) => make('p', { class: 'warning small' }, text);
   return [
     failure !== null && failureLine(failure),
-    /^(length|max_(output_)?tokens)$/i.test(finishReason ?? '') && warning('The answer ends here as it reached its limit of tokens.'),
-    /^(content.filter|safety|refusal)$/i.test(finishReason ?? '') && warning('The provider has stopped this answer.'),
-    isCut && warning('The sender has cut off some of the messages of this call.'),
+    /^(length|max_(output_)?tokens)$/i.test(finishReason ?? '') && warning('The response was truncated at the token limit.'),
+    /^(content.filter|safety|refusal)$/i.test(finishReason ?? '') && warning('The provider stopped this response.'),
+    isCut && warning('The sender truncated some messages of this call.'),
   ];
 }
 
@@ -151,7 +151,7 @@ export function withoutContent({ entries }) {
   return make(
     'p',
     { class: 'second small no-content' },
-    'No messages were sent with these calls. Most instrumentations record them only if they are told to: those of OpenTelemetry by ',
+    'No messages were recorded for these calls. Most instrumentations record them only on request. For OpenTelemetry, set ',
     make('code', {}, 'OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT'),
     '.',
   );
@@ -160,8 +160,4 @@ export function withoutContent({ entries }) {
 /** @param {import('./types.js').Turn} turn */
 export const leftOut = ({ leftOut }) =>
   leftOut > 0 &&
-  make(
-    'p',
-    { class: 'warning small no-content' },
-    `There is no room for ${counted(leftOut, 'more entry', 'more entries')}. The sums include them.`,
-  );
+  make('p', { class: 'warning small no-content' }, `${counted(leftOut, 'more entry', 'more entries')} not shown. The totals include them.`);

@@ -17,11 +17,11 @@ export function money(amount, currency, digits) {
   return Object.hasOwn(SIGNS, currency) ? SIGNS[currency] + number : `${number} ${currency}`;
 }
 
-/** `↑453 ↓79 $0.00012`. @param {{ tokens: Pick<Tokens, 'input' | 'output'>, cost: number | null }} of @param {string} currency */
+/** `453 in · 79 out · $0.00012`. @param {{ tokens: Pick<Tokens, 'input' | 'output'>, cost: number | null }} of @param {string} currency */
 export const brief = ({ tokens: { input, output }, cost }, currency) =>
-  [input !== null && `↑${count(input)}`, output !== null && `↓${count(output)}`, cost !== null && money(cost, currency, 2)]
+  [input !== null && `${count(input)} in`, output !== null && `${count(output)} out`, cost !== null && money(cost, currency, 2)]
     .filter(Boolean)
-    .join(' ');
+    .join(' · ');
 
 /** `453 tokens in (200 cached)` and `79 out`. @param {Tokens} tokens @returns {string[]} */
 export function tokensInWords({ input, cached, written, output, reasoning }) {
@@ -53,8 +53,8 @@ export function sums({ usage, currency, entries }) {
       usage.unpricedCalls > 0 &&
         make(
           'span',
-          { class: 'second', title: `No price for ${[...new Set(unpriced)].join(', ') || 'its model'}: see --prices.config` },
-          usage.cost === null ? 'cost unknown' : `${counted(usage.unpricedCalls, 'call')} without a price`,
+          { class: 'second', title: `No price for ${[...new Set(unpriced)].join(', ') || 'its model'}: add one to --prices.config` },
+          usage.cost === null ? 'no price configured' : `${counted(usage.unpricedCalls, 'call')} without a price`,
         ),
       failedToolCalls > 0
         ? make('span', { class: 'failed' }, `${count(failedToolCalls)} of ${counted(toolCalls, 'tool call')} failed`)

@@ -9,7 +9,7 @@ import { ApiError, tenant } from '../shared/api.js';
  * @returns {Promise<Response>} Its status is good
  */
 export async function call(path, { form, token } = {}) {
-  if (token && !/^[!-~]+$/.test(token)) throw new ApiError(401, 'That is no token: copy the text of the file');
+  if (token && !/^[!-~]+$/.test(token)) throw new ApiError(401, 'Invalid token: paste the contents of the token file');
   const answer = await fetch(`${calls()}erase${path}`, {
     method: form ? 'POST' : 'GET',
     body: form ? new URLSearchParams(form) : null,

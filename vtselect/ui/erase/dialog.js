@@ -38,7 +38,7 @@ class Dialog {
     this.#wishes = this.#form(
       () => this.#count(wishOf(subject, this.#wishes)),
       ...fields(subject),
-      needsToken && labelled('The operator’s token, from its file on the server’s host', this.#token),
+      needsToken && labelled('Admin token, from the token file on the server', this.#token),
       this.#buttons(make('button', { class: 'button' }, 'Count')),
     );
     this.#element = make(
@@ -72,10 +72,10 @@ class Dialog {
     const form = this.#form(
       () => this.#order({ ...wish, count: String(found.count), list: found.list }),
       ...question(found, wish['key']),
-      labelled(`To erase, type the number of ${found.what === 'traces' ? 'traces' : 'spans'}`, typed),
+      labelled(`To confirm, type the number of ${found.what === 'traces' ? 'traces' : 'spans'}`, typed),
       this.#buttons(
         button('Back', () => this.ask()),
-        button('Save the spans first', () => void this.#attempt(() => this.#save(wish))),
+        button('Export the spans first', () => void this.#attempt(() => this.#save(wish))),
         order,
       ),
     );
@@ -98,7 +98,7 @@ class Dialog {
       void this.#follow(await (await this.#post('', order)).json());
     } catch (error) {
       if (!(error instanceof ApiError) || error.status < 400 || error.status >= 500) {
-        throw new Error(`${sentence(said(error))} It is not known whether the order was taken: count again`, { cause: error });
+        throw new Error(`${sentence(said(error))} The erasure request may or may not have been accepted: count again`, { cause: error });
       }
       this.#hasOrdered = false;
       if (error.status === 409) this.ask();
@@ -122,7 +122,7 @@ class Dialog {
         erasure = await (await call(`/${erasure.number}`)).json();
         fill(this.#error);
       } catch (error) {
-        fill(this.#error, `${sentence(said(error))} Asking again.`);
+        fill(this.#error, `${sentence(said(error))} Retrying.`);
       }
     }
   }

@@ -16,20 +16,24 @@ export function amount(found, key) {
 
 /** @param {Counted} found @param {string | undefined} key */
 export function question(found, key) {
-  const days = found.first_day === found.last_day ? `of ${found.first_day}` : `from ${found.first_day} to ${found.last_day}`;
+  const days = found.first_day === found.last_day ? `on ${found.first_day}` : `from ${found.first_day} to ${found.last_day}`;
   const example = (/** @type {string} */ id) =>
     make('a', { class: 'act mono', href: link(`trace/${id}`), target: '_blank' }, id.slice(0, 8));
   return [
     make('h2', {}, `Erase ${amount(found, key)}, ${days} (UTC)?`),
     make('p', {}, 'This cannot be undone. If the same spans are sent again, they are erased, too.'),
-    make('p', { class: 'row' }, 'Among them:', found.examples.map(example)),
+    make('p', { class: 'row' }, 'Examples:', found.examples.map(example)),
     found.away.length > 0 &&
-      make('p', { class: 'warning' }, `Away: ${found.away.join(', ')}. A node erases when it is back, before it answers anybody.`),
+      make(
+        'p',
+        { class: 'warning' },
+        `Down: ${found.away.join(', ')}. A node applies the erasure when it returns, before it serves queries.`,
+      ),
     found.bucket !== undefined &&
       make(
         'p',
         { class: 'warning' },
-        `Some of it is in the bucket ${found.bucket}. With versioning, soft delete, object lock or replication, the bucket keeps what vt deletes.`,
+        `Some of this data is in the bucket ${found.bucket}. With versioning, soft delete, object lock or replication, the bucket keeps what vt deletes.`,
       ),
     snapshots(found),
   ];
@@ -39,7 +43,7 @@ export function question(found, key) {
 export function progress(erasure) {
   const title = `${erasure.state === 'done' ? 'Erased' : 'Erasing'} ${amount(erasure, erasure.key)}`;
   const row = (/** @type {Erasure['nodes'][number]} */ { node, state, blocks, blocks_done: done, error }) => {
-    const said = { done: 'done', away: 'away: it erases when it is back', erasing: `${count(done)} of ${counted(blocks, 'block')}` };
+    const said = { done: 'done', away: 'down: erases when it returns', erasing: `${count(done)} of ${counted(blocks, 'block')}` };
     return make('li', {}, make('b', {}, node), ` ${said[state]} `, error && make('span', { class: 'failed' }, error));
   };
   return [
@@ -49,8 +53,8 @@ export function progress(erasure) {
     make(
       'p',
       { class: 'second' },
-      `This is erasure number ${erasure.number}.`,
-      erasure.state !== 'done' && ' It goes on if you close this.',
+      `This is erasure request ${erasure.number}.`,
+      erasure.state !== 'done' && ' It continues if you close this dialog.',
     ),
   ];
 }
@@ -58,5 +62,8 @@ export function progress(erasure) {
 /** @param {Counted | Erasure} found */
 function snapshots(found) {
   const names = [...new Set(found.snapshots.map(({ name }) => name))];
-  return names.length > 0 && make('p', { class: 'warning' }, `Snapshots are not changed. These may hold the spans: ${names.join(', ')}.`);
+  return (
+    names.length > 0 &&
+    make('p', { class: 'warning' }, `Snapshots are not changed. These may still contain the spans: ${names.join(', ')}.`)
+  );
 }

@@ -25,10 +25,10 @@ export function fields(subject) {
     !ofTrace && subject.among && ticked('checkbox', 'anywhere', 'yes', `Among all spans, not only ${subject.among.name.toLowerCase()}`),
     make(
       'div',
-      { role: 'radiogroup', 'aria-label': 'What is erased' },
-      ticked('radio', 'what', 'traces', ofTrace ? 'The whole trace' : 'Whole traces that have a match'),
-      !ofTrace && ticked('radio', 'what', 'spans', 'The spans that match'),
-      ticked('radio', 'what', 'attribute', ofTrace ? 'One attribute of its spans' : 'One attribute of the spans that match'),
+      { role: 'radiogroup', 'aria-label': 'What to erase' },
+      ticked('radio', 'what', 'traces', ofTrace ? 'The whole trace' : 'Whole traces with a matching span'),
+      !ofTrace && ticked('radio', 'what', 'spans', 'Matching spans'),
+      ticked('radio', 'what', 'attribute', ofTrace ? 'One attribute of its spans' : 'One attribute of the matching spans'),
     ),
     make(
       'div',
@@ -36,7 +36,7 @@ export function fields(subject) {
       labelled('Key', make('input', { name: 'key', autocomplete: 'off', spellcheck: 'false', placeholder: 'user.email' })),
       labelled('Level', make('select', { name: 'level' }, ...LEVELS.map((level) => make('option', {}, level)))),
     ),
-    labelled('Reason, which stays on record: name no person or secret', make('input', { name: 'reason', autocomplete: 'off' })),
+    labelled('Reason (kept on record: do not include personal data or secrets)', make('input', { name: 'reason', autocomplete: 'off' })),
   ];
 }
 

@@ -77,7 +77,7 @@ function requests(view) {
   const total = steps.reduce((sum, one) => sum + one.all, 0);
   const chart = make(
     'div',
-    { class: 'chart bars', role: 'img', 'aria-label': `${count(total)} ${what} over time, failed part on top` },
+    { class: 'chart bars', role: 'img', 'aria-label': `${count(total)} ${what} over time, failures on top` },
     rule(0),
     rule(1),
     svg(
@@ -119,7 +119,7 @@ function heat(view) {
   const wide = window.innerWidth < 760 ? 4 : 9;
   const chart = make(
     'div',
-    { class: 'chart durations', role: 'img', 'aria-label': 'Durations over time, darker is more' },
+    { class: 'chart durations', role: 'img', 'aria-label': 'Duration heatmap: darker means more spans' },
     decades.map((at) => rule(y(view, 10 ** at))),
     drawn,
     decades.map((at) => label(y(view, 10 ** at), duration(10 ** at).replace(/\.0+ /, ' '))),

@@ -10,7 +10,7 @@ import { KINDS } from './question.js';
 
 /** @param {import('./question.js').Question} asked @param {import('./course.js').Course} course */
 export function showTable(asked, course) {
-  const titles = ['Time', KINDS[asked.of].name, 'Failed', 'Half under', '95 % under'];
+  const titles = ['Time', KINDS[asked.of].name, 'Failed', 'p50', 'p95'];
   const number = (/** @type {string} */ text) => make('td', { class: 'n' }, text);
   const rows = course.steps.map((step) =>
     make(
@@ -25,7 +25,7 @@ export function showTable(asked, course) {
   );
   const dialog = make(
     'dialog',
-    { class: 'keys', 'aria-label': 'Numbers of the charts', onclose: () => dialog.remove() },
+    { class: 'keys', 'aria-label': 'Chart data', onclose: () => dialog.remove() },
     make(
       'div',
       { class: 'row' },

@@ -102,9 +102,9 @@ function draw(body, asked, found, signal) {
       { class: 'second' },
       found.chosen && 'Nothing is selected: ',
       make('b', { class: 'act' }, `${count(found.selected)} ${nameOf(found.select, found.perKind)}`),
-      ` against ${count(found.rest)} other ${what}`,
+      ` vs. ${count(found.rest)} other ${what}`,
     ),
-    found.selected < FEW && found.selected > 0 && make('span', { class: 'warning' }, 'So few may be chance'),
+    found.selected < FEW && found.selected > 0 && make('span', { class: 'warning' }, 'Small sample: low confidence'),
     make('span', { class: 'push' }),
     kindSwitch(found),
     copyQuery(async () => ({ query: all(asked.filter, await selected(asked, found.select)), asked })),
@@ -114,7 +114,7 @@ function draw(body, asked, found, signal) {
     return fill(
       body,
       head,
-      notice('No value is more frequent in the selection', way('Its traces', { tab: 'traces', select: writeSelection(found.select) })),
+      notice('No value is more frequent in the selection', way('Show traces', { tab: 'traces', select: writeSelection(found.select) })),
     );
   announce(`${label(telling[0]?.name ?? '')} ${telling[0]?.top[0]?.value} differs most`);
   return fill(
@@ -140,7 +140,7 @@ function draw(body, asked, found, signal) {
       'p',
       { class: 'others second' },
       spread.length > 0 && `Different on nearly every span: ${names(spread)}. `,
-      made.length > 0 && `Not compared: ${names(made)}, which made the selection.`,
+      made.length > 0 && `Not compared: ${names(made)}, which defined the selection.`,
     ),
   );
 }
@@ -156,7 +156,7 @@ const way = (text, to) =>
 /** @param {Found} found */
 function noneSelected({ select, perKind }) {
   if (select.kind === 'failed') return notice('None of them failed', way('Explain the slowest 5 %', { select: 'slowest' }));
-  if (perKind) return notice('None is slow for its kind', way('Explain the slowest of all', { kind: 'all' }));
+  if (perKind) return notice('None is slow for its operation', way('Explain the slowest overall', { kind: 'all' }));
   return notice('None of them is in the selection', way('Clear the selection', { select: null, only: null }));
 }
 
@@ -165,7 +165,7 @@ const names = (fields) => fields.map((field) => label(field.name)).join(', ');
 
 /** @param {Selection} select @param {boolean} perKind */
 function nameOf(select, perKind) {
-  const slow = perKind ? ', slow for their kind' : '';
+  const slow = perKind ? ', slow for their operation' : '';
   return { failed: `failed${slow}`, slowest: `slowest${slow}`, area: `selected${slow}` }[select.kind];
 }
 
@@ -182,7 +182,7 @@ function kindSwitch(found) {
       onclick: () => change({ kind: found.perKind ? 'all' : 'own' }),
     },
     make('span', { class: 'box' }, found.perKind && icon('check')),
-    'Slow for its kind',
+    'Slow for its operation',
   );
 }
 
@@ -243,8 +243,8 @@ function row(field, value, found, name) {
     make(
       'td',
       { class: 'acts' },
-      button('Keep only', () => addCondition(condition), ''),
-      button('Leave out', () => addCondition({ ...condition, not: true }), ''),
+      button('Include', () => addCondition(condition), ''),
+      button('Exclude', () => addCondition({ ...condition, not: true }), ''),
       button('Traces', () => change({ tab: 'traces', only: write(condition), select: select === 'area' ? get('select') : select }), ''),
     ),
   );

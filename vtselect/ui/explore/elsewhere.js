@@ -23,10 +23,10 @@ export function drawElsewhere({ selected, rest, values }, body) {
   const head = make(
     'div',
     { class: 'tab-line' },
-    make('h2', {}, 'Elsewhere in their traces'),
-    make('span', { class: 'second' }, `${counted(selected, 'trace')} against ${count(rest)} of the same operations`),
+    make('h2', {}, 'Other spans of these traces'),
+    make('span', { class: 'second' }, `${counted(selected, 'trace')} vs. ${count(rest)} of the same operations`),
   );
-  const none = rest ? 'No value of their other spans is more frequent by more than chance.' : 'There are none to compare them with.';
+  const none = rest ? 'No value in their other spans is significantly more frequent.' : 'There are no other traces to compare with.';
   if (values.length === 0) return fill(body, head, make('p', { class: 'others second' }, none));
   const titles = table(
     'elsewhere',

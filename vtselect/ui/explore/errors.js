@@ -49,7 +49,7 @@ async function read(asked, signal) {
 /** @param {HTMLElement} body @param {Question} asked @param {Errors & { isEmpty: boolean, partial: boolean }} found @param {AbortSignal} signal */
 function draw(body, asked, { kinds, all_kinds: allKinds, spans, succeeded, isEmpty, partial }, signal) {
   if (isEmpty) return fill(body, nothing({ ...asked, of: 'spans', select: null, only: '' }, signal, partial));
-  if (kinds.length === 0) return fill(body, notice('Nothing failed here'));
+  if (kinds.length === 0) return fill(body, notice('No errors'));
   return fill(
     body,
     make(
@@ -61,7 +61,7 @@ function draw(body, asked, { kinds, all_kinds: allKinds, spans, succeeded, isEmp
         `${counted(spans, 'failed span')} of ${counted(allKinds, 'kind')}`,
         allKinds > kinds.length && `; the first ${kinds.length} are shown`,
         succeeded.hits > 0 &&
-          `. Of the latest ${counted(succeeded.all, 'trace')} with a failure, ${share(succeeded.hits / succeeded.all)} succeeded all the same.`,
+          `. Of the latest ${counted(succeeded.all, 'trace')} with a failure, ${share(succeeded.hits / succeeded.all)} still succeeded.`,
       ),
       make('span', { class: 'push' }),
       copyQuery(async () => ({ query: `${all(await among(asked), 'status_code:=2')} | ${KINDS}`, asked })),
@@ -69,7 +69,7 @@ function draw(body, asked, { kinds, all_kinds: allKinds, spans, succeeded, isEmp
     make(
       'div',
       { class: 'scroll' },
-      table('errors', [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First', 'Last', ''], kinds.map(row)),
+      table('errors', [['Failed', 'n first'], 'Over time', 'Operation', 'Message', 'First seen', 'Last seen', ''], kinds.map(row)),
     ),
   );
 }
@@ -90,7 +90,7 @@ function row(kind) {
       { class: 'what cut' },
       make(
         'a',
-        { class: 'whole', href, title: 'Opens the latest example' },
+        { class: 'whole', href, title: 'Open the latest example' },
         make('span', { class: `mark s${place(operation.service)}` }),
         make('span', { class: 'second' }, operation.service),
         ' ',
@@ -109,7 +109,7 @@ function row(kind) {
     make(
       'td',
       { class: 'acts' },
-      button('Keep only', () => keep(operation), 'over'),
+      button('Include', () => keep(operation), 'over'),
     ),
   );
 }

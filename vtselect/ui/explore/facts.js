@@ -44,8 +44,8 @@ export function factsLine(asked, found) {
       make('b', {}, share(found.total ? found.failed / found.total : 0)),
       ' failed',
     ),
-    found.total > 0 && below('half under', found.p50),
-    found.total > 0 && below('95 % under', found.p95),
+    found.total > 0 && below('p50', found.p50),
+    found.total > 0 && below('p95', found.p95),
   ];
 }
 
@@ -60,7 +60,7 @@ export function selectLine(asked) {
         type: 'button',
         class: 'explain',
         'aria-pressed': String(on),
-        title: 'Shows what these have in common that the others have not',
+        title: 'Shows what distinguishes these spans from the rest',
         onclick: () => change({ select: on ? null : kind, only: null, tab: on ? null : 'differs' }),
       },
       text,
@@ -72,7 +72,7 @@ export function selectLine(asked) {
       type: 'button',
       class: 'explain',
       'aria-pressed': String(asked.select?.kind === 'area'),
-      title: 'Of times and durations; or draw on the durations below',
+      title: 'Select by time and duration, or drag on the heatmap below',
     },
     'a range …',
   );
@@ -101,8 +101,8 @@ function areaForm(asked, close) {
     const from = when && 'from' in when ? moment(when.from) : null;
     const to = when && 'to' in when ? moment(when.to) : null;
     const [low, high] = [least.value.trim() ? readDuration(least.value) : 0, most.value.trim() ? readDuration(most.value) : Infinity];
-    if (from === null || to === null) error.textContent = 'The time is written like 14:00 - 14:20';
-    else if (!(low < high)) error.textContent = 'Durations are written like 500ms and 2s, the shorter one first';
+    if (from === null || to === null) error.textContent = 'Enter a time range such as 14:00 - 14:20';
+    else if (!(low < high)) error.textContent = 'Enter durations such as 500ms and 2s, the shorter one first';
     else {
       close();
       change({ select: writeSelection({ kind: 'area', from, to, least: low, most: high }), only: null, tab: 'differs' });

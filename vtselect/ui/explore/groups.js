@@ -80,16 +80,16 @@ function drawGroups(body, asked, { groups, courses, partial }, signal) {
       ? fieldPicker(make('button', { type: 'button', class: 'quiet act' }, icon('plus'), 'and by'), within, (other) =>
           change({ by: listed([...fields, other]) }),
         )
-      : button('Only the first', () => change({ by: listed(fields.slice(0, 1)) }), 'quiet act');
+      : button('Remove second field', () => change({ by: listed(fields.slice(0, 1)) }), 'quiet act');
   const head = make(
     'div',
     { class: 'tab-line' },
-    make('span', { class: 'second' }, 'By'),
+    make('span', { class: 'second' }, 'Group by'),
     pickers[0],
     pickers[1] && make('span', { class: 'second' }, 'and'),
     pickers[1],
     second,
-    groups.length === MOST && make('span', { class: 'second' }, `the ${MOST} largest`),
+    groups.length === MOST && make('span', { class: 'second' }, `top ${MOST}`),
     make('span', { class: 'push' }),
     copyQuery(async () => ({ query: await groupQuery(asked), asked })),
   );
@@ -104,7 +104,7 @@ function drawGroups(body, asked, { groups, courses, partial }, signal) {
         'groups',
         [
           ...fields.map(label),
-          ...numeric('Count', 'Per second', 'Failed', 'Half under', '95 % under'),
+          ...numeric('Count', 'Per second', 'Failed', 'p50', 'p95'),
           ['Count over time', 'course-cell'],
           ['Durations', 'course-cell'],
           '',
@@ -139,7 +139,7 @@ function groupRow(row, fields, asked, steps) {
     make('td', { class: 'n' }, duration(row.p95 ?? '')),
     make('td', { class: 'course-cell' }, drawCourse(steps, `${count(total)} over time`)),
     make('td', { class: 'course-cell' }, durationCourse(steps)),
-    make('td', { class: 'acts' }, button('Keep only', keep, 'over')),
+    make('td', { class: 'acts' }, button('Include', keep, 'over')),
   );
 }
 
@@ -156,11 +156,7 @@ function drawRows(body, asked, { rows: found, partial }, signal) {
   const head = make(
     'div',
     { class: 'tab-line' },
-    make(
-      'span',
-      { class: 'second' },
-      `${counted(found.length, 'row')} of the query${found.length === 1000 ? ', which may have more' : ''}`,
-    ),
+    make('span', { class: 'second' }, `${counted(found.length, 'row')} returned${found.length === 1000 ? '; there may be more' : ''}`),
     button('Copy as JSON', () => void copy(json, 'the rows'), 'quiet act'),
     make('span', { class: 'push' }),
     copyQuery(async () => ({ query: `${asked.filter} | ${asked.pipes}`, asked })),

@@ -23,7 +23,7 @@ export function nothing(asked, signal, isPartial) {
     (found) => fill(why, found),
     () => {},
   );
-  return notice(asked.pipes ? 'The query gives no rows' : `No ${KINDS[asked.of].one}s found`, why);
+  return notice(asked.pipes ? 'The query returned no rows' : `No ${KINDS[asked.of].one}s found`, why);
 }
 
 /** @param {Question} asked @param {AbortSignal} signal */
@@ -37,7 +37,7 @@ async function explain(asked, signal) {
     return make(
       'p',
       { class: 'row' },
-      'Nothing of the selection is left.',
+      'Nothing in the selection matches.',
       button('Clear the selection', () => change({ select: null, only: null })),
     );
   const found = asked.pipes ? await number(asked.filter) : 0;
@@ -45,8 +45,8 @@ async function explain(asked, signal) {
     return make(
       'p',
       { class: 'row' },
-      button('Only the filter', () => change({ q: join(parts) })),
-      `${counted(found, one)} match it, and what follows it leaves none.`,
+      button('Remove the pipes', () => change({ q: join(parts) })),
+      `${counted(found, one)} match the filter, but the pipes return no rows.`,
     );
   // Each filter left out by itself: the first that helps is named, with what it would show.
   const without = await Promise.all(
@@ -72,7 +72,7 @@ async function explain(asked, signal) {
         'p',
         { class: 'row' },
         button('All spans', () => change({ of: 'spans' })),
-        `There are ${counted(spans, 'span')} that are no ${one}s.`,
+        `There are ${counted(spans, 'span')} that are not ${one}s.`,
       );
   }
   return latest(asked.typed, signal);

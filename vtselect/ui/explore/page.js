@@ -28,9 +28,9 @@ import { wordWithField } from './words.js';
 
 const TABS = /** @type {Record<string, { name: string, load: () => Promise<TabModule> }>} */ ({
   traces: { name: 'Traces', load: () => import('./traces.js') },
-  differs: { name: 'What differs', load: () => import('./differs.js') },
+  differs: { name: 'Differences', load: () => import('./differs.js') },
   errors: { name: 'Errors', load: () => import('./errors.js') },
-  time: { name: 'Where time goes', load: () => import('./time_goes.js') },
+  time: { name: 'Time breakdown', load: () => import('./time_goes.js') },
   groups: { name: 'Groups', load: () => import('./groups.js') },
 });
 
@@ -148,7 +148,7 @@ async function checked(asked, signal, refused) {
       if (meant && own !== error)
         refused.append(
           '\n',
-          button(`Ask for ${meant}`, () => change({ q: meant })),
+          button(`Search for ${meant}`, () => change({ q: meant })),
         );
       else void withField(asked, signal, refused);
     }
@@ -218,7 +218,7 @@ function drawTop(top, signal) {
   };
   const chips = filterBar({ within, hint: 'Filter by a word, service, name or any field' }, signal);
   const of = make('button', { type: 'button', class: 'quiet' });
-  const asText = make('button', { type: 'button', class: 'quiet act', onclick: () => showText() }, 'As query');
+  const asText = make('button', { type: 'button', class: 'quiet act', onclick: () => showText() }, 'Edit as query');
   popup(
     of,
     (close) =>
@@ -233,7 +233,7 @@ function drawTop(top, signal) {
           { on: question().of === kind },
         ),
       ),
-    'What is counted',
+    'Span type',
   );
   const erase = erasing(signal);
   const showChips = () => fill(top, chips, of, asText, erase);

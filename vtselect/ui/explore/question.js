@@ -26,7 +26,7 @@ import { join } from '../filter/parse.js';
 export const KINDS = /** @type {const} */ ({
   requests: { name: 'Requests', filter: 'kind:in(2,5)', one: 'request' },
   runs: { name: 'Requests and runs', filter: '(kind:in(2,5) or !parent_span_id:*)', one: 'request' },
-  roots: { name: 'Roots', filter: '!parent_span_id:*', one: 'root' },
+  roots: { name: 'Root spans', filter: '!parent_span_id:*', one: 'root' },
   spans: { name: 'All spans', filter: '', one: 'span' },
 });
 

@@ -37,28 +37,28 @@ export function jumps({ findings }) {
 /** @param {HTMLElement} body @param {Range} range @param {Found | null} found Nothing while the server is asked */
 export function drawStandingOut(body, range, found, shown = SHOWN) {
   const focused = [...body.querySelectorAll('a')].find((card) => card === document.activeElement)?.href;
-  const element = make('section', { class: 'answers standing', 'aria-label': 'Standing out' });
+  const element = make('section', { class: 'answers standing', 'aria-label': 'Anomalies' });
   const cards = (found?.findings ?? []).map((one) => card(one, range));
   const nothing = [found ? lookedAt(found, range) : 'Comparing …'];
-  showAnswers(element, { title: 'Standing out', against: 'against what is usual', nothing }, cards.slice(0, shown));
+  showAnswers(element, { title: 'Anomalies', against: 'compared with the baseline', nothing }, cards.slice(0, shown));
   const title = element.querySelector('.answers-title');
   const [hidden, note] = [cards.length - shown, (/** @type {string} */ text) => title?.append(make('p', { class: 'second small' }, text))];
   if (hidden > 0) title?.append(button(`${hidden} more`, () => drawStandingOut(body, range, found, cards.length), 'act small'));
-  else if (found?.more) note(`and ${count(found.more)} lesser ones`);
-  if (found && !found.isAll && cards.length > 0) note('Looking closer …');
+  else if (found?.more) note(`and ${count(found.more)} minor ones`);
+  if (found && !found.isAll && cards.length > 0) note('Analyzing …');
   fill(body, element);
   cards.find((card) => card.href === focused)?.focus();
 }
 
 /** What is said where nothing stands out: no more than was looked at. @param {Found} found @param {Range} range */
 export function lookedAt({ judged, unknown, from, isAll, lacks_waits: lacksWaits }, range) {
-  if (judged === 0) return isAll ? 'Nothing to compare: no operation has had spans for long enough.' : 'Comparing …';
+  if (judged === 0) return isAll ? 'No baseline: no operation has enough history.' : 'Comparing …';
   const among = `${counted(judged, 'operation')} since ${at(BigInt(from), range)}`;
-  if (!isAll) return `Nothing so far in ${among}. Looking at queues, repeated calls and single values …`;
+  if (!isAll) return `No anomalies so far in ${among}. Checking queues, repeated calls and attribute values …`;
   return [
-    `Nothing has become much slower or fails more: ${among}.`,
-    unknown > 0 && `Not judged: ${counted(unknown, 'operation')} with too few spans.`,
-    lacksWaits && 'Not judged: waits in queues.',
+    `No significant increase in latency or errors: ${among}.`,
+    unknown > 0 && `Not evaluated: ${counted(unknown, 'operation')} with too few spans.`,
+    lacksWaits && 'Not evaluated: queue wait times.',
   ]
     .filter(Boolean)
     .join(' ');
@@ -87,7 +87,7 @@ function card(found, range) {
   const told = [`${operation.service} ${operation.name ?? ''}`, extent(found, range), detail(found), values(found, label)];
   return make(
     'a',
-    { class: 'answer', href: target(found, range), title: [...told, victims && `Felt in ${victims}`].filter(Boolean).join('\n') },
+    { class: 'answer', href: target(found, range), title: [...told, victims && `Affects ${victims}`].filter(Boolean).join('\n') },
     make(
       'span',
       { class: 'cut' },
@@ -111,12 +111,12 @@ function card(found, range) {
 function extent({ since, until, symptom, affected, sure, victims, operation }, range) {
   const others = new Set(victims.map((victim) => victim.service).filter((service) => service !== operation.service));
   return [
-    until ? `${at(BigInt(since), range)} to ${at(BigInt(until), range)}, over` : `since ${at(BigInt(since), range)}`,
-    !sure && 'may be chance',
+    until ? `${at(BigInt(since), range)} to ${at(BigInt(until), range)}, ended` : `since ${at(BigInt(since), range)}`,
+    !sure && 'low confidence',
     symptom === 'failing'
       ? `${count(affected.hits)} of ${count(affected.all)}`
       : `${share(affected.hits / affected.all)} of ${WORDS[symptom].of}`,
-    others.size > 0 && `felt in ${[...others].map(isolated).join(', ')}`,
+    others.size > 0 && `affects ${[...others].map(isolated).join(', ')}`,
   ]
     .filter(Boolean)
     .join(' · ');

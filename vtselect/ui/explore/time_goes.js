@@ -45,10 +45,10 @@ async function read(asked, signal) {
 
 /** @param {HTMLElement} body @param {Question} asked @param {Found} found @param {AbortSignal} signal */
 function draw(body, asked, found, signal) {
-  const large = `${counted(found.too_large, 'trace')} too large to be read with others`;
+  const large = `${counted(found.too_large, 'trace')} too large to aggregate`;
   if (found.traces === 0) {
     const way = button('Traces', () => change({ tab: 'traces' }));
-    const open = () => notice(`${large}: open one to see where its time goes`, make('p', { class: 'row' }, way));
+    const open = () => notice(`${large}: open one to see its time breakdown`, make('p', { class: 'row' }, way));
     return fill(body, found.too_large ? open() : nothing(asked, signal, found.partial));
   }
   const others = `${counted(found.usual_traces, 'trace')} of the same operations`;
@@ -60,9 +60,9 @@ function draw(body, asked, found, signal) {
       { class: 'tab-line second' },
       `What the ${found.order} ${count(found.traces)} of ${describeTraceCount(found.all)} waited for`,
       found.usual_traces
-        ? `, against ${others} ${found.usual_before ? 'before this time' : 'that are not selected'}.`
-        : '. There are none to compare them with.',
-      found.too_large > 0 && ` Left out: ${large}.`,
+        ? `, compared with ${others} ${found.usual_before ? 'before this time range' : 'that are not selected'}.`
+        : '. There are no other traces to compare with.',
+      found.too_large > 0 && ` Excluded: ${large}.`,
       make('span', { class: 'push' }),
       copyQuery(async () => ({ query: await narrowed(asked), asked })),
     ),
@@ -73,7 +73,7 @@ function draw(body, asked, found, signal) {
         'spent',
         [
           'Operation',
-          ...usually('More than usual'),
+          ...usually('Above baseline'),
           ['Share of time', 'n'],
           ['', 'bar-cell wide'],
           ['Per trace', 'n'],

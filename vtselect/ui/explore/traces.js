@@ -143,10 +143,10 @@ class List {
           make('span', { class: 'mono cut' }, this.asked.only),
           icon('close'),
         ),
-      this.asked.select && button('All, not only the selected', () => change({ select: null, only: null }), 'quiet act'),
+      this.asked.select && button('Include unselected traces', () => change({ select: null, only: null }), 'quiet act'),
       b
         ? make('a', { class: 'button', href: link('compare', { a, b }) }, 'Compare')
-        : a && make('span', { class: 'second' }, 'Tick a second one to compare'),
+        : a && make('span', { class: 'second' }, 'Select a second trace to compare'),
       make('span', { class: 'push' }),
       copyQuery(async () => ({ query: await narrowed(this.asked), asked: this.asked })),
     );
@@ -170,7 +170,7 @@ class List {
       make('th', { class: 'tick' }, make('span', { class: 'unseen' }, 'Compare')),
       sorted('newest', `Start ${zone(this.asked.range.to)}`, 'start'),
       ['Trace', 'what'],
-      sorted('slowest', 'Took', 'n took'),
+      sorted('slowest', 'Duration', 'n took'),
       ['', 'bar-cell'],
       ['Spans', 'n spans'],
       make('th', { class: 'n failed' }, make('span', { class: 'second' }, 'Failed')),
@@ -202,7 +202,7 @@ class List {
     const lasted = took(one);
     const colours = places(one.services.map((service) => service.name));
     const mark = (/** @type {string} */ service) => make('span', { class: `mark s${colours.get(service) ?? 0}` });
-    const root = one.root ?? { service: one.match?.service ?? '', name: 'root is missing' };
+    const root = one.root ?? { service: one.match?.service ?? '', name: 'root span missing' };
     const other = one.match && !(one.match.service === root.service && one.match.name === root.name) ? one.match : null;
     const tick = make('input', { type: 'checkbox', 'aria-label': `Compare ${root.name}`, onchange: () => this.#tick(one.trace_id, tick) });
     return make(

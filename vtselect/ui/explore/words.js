@@ -38,11 +38,11 @@ export async function wordWithField(asked, signal) {
           make(
             'p',
             { class: 'row' },
-            button(`${label(field)} has ${word}`, () => setFilter(to)),
+            button(`${label(field)} contains ${word}`, () => setFilter(to)),
             `in ${counted(spans, one)}`,
           ),
         ]
       : [];
   });
-  return lines.length ? [make('p', {}, 'A word needs the field that it is in:'), ...lines] : [];
+  return lines.length ? [make('p', {}, 'Choose the field to search for this word:'), ...lines] : [];
 }

@@ -101,20 +101,20 @@ function chip(one, acts) {
     (close) => [
       search && make('p', { class: 'popup-title searched' }, `In ${search.fields.map(label).join(', ')}`),
       turned &&
-        choice((condition ?? search)?.not ? 'Keep only these' : 'Leave these out', () => {
+        choice((condition ?? search)?.not ? 'Include matches' : 'Exclude matches', () => {
           close();
           acts.replace(part(turned));
         }),
-      choice('Change', () => {
+      choice('Edit', () => {
         close();
         acts.edit();
       }),
-      choice('Switch off', () => {
+      choice('Disable', () => {
         close();
         acts.turnOff();
       }),
     ],
-    'Change this filter',
+    'Edit this filter',
   );
   return make(
     'span',
@@ -133,12 +133,7 @@ function offChip(one, turnOn, remove) {
   return make(
     'span',
     { class: 'chip off' },
-    make(
-      'button',
-      { type: 'button', title: 'Switch on', onclick: turnOn },
-      said(one),
-      make('span', { class: 'unseen' }, 'is switched off'),
-    ),
+    make('button', { type: 'button', title: 'Enable', onclick: turnOn }, said(one), make('span', { class: 'unseen' }, 'is disabled')),
     make('button', { type: 'button', class: 'second', 'aria-label': `Remove ${spoken(one)}`, onclick: remove }, icon('close')),
   );
 }

@@ -136,7 +136,7 @@ export class FilterField {
   /** The word in the usual fields, and in all others that have it now. @param {string} word @returns {Promise<Read>} */
   async #anywhere(word) {
     const found = await this.#placesOf(word, new AbortController().signal).catch(() => null);
-    if (!found) say('Not all fields could be read in time. The word is looked for in names, messages and events.');
+    if (!found) say('Not all fields could be read in time. Searching for the word in names, messages and events.');
     const having = new Set([...WORDED, ...(found?.fields ?? []).map(({ field }) => field)]);
     return { added: part(anyHasWord([...having], word)), isBeyondRequests: !found || found.spans > found.requests };
   }
@@ -209,7 +209,7 @@ export class FilterField {
     return {
       options,
       sure: found.some(({ value }) => named(value).startsWith(condition.value)),
-      hint: options.length ? '' : 'Enter takes what is typed',
+      hint: options.length ? '' : 'Press Enter to use the typed value',
     };
   }
 
@@ -250,7 +250,7 @@ export class FilterField {
           value: { field: value },
           text: [label(value), twice(label(value)) && make('span', { class: 'second' }, ` of the ${level(value)}`)],
           hint: count(hits),
-          group: 'Fields, and spans that have them',
+          group: 'Fields, with span counts',
         }),
     );
     const word = text && !text.includes('*') && !LOGSQL.test(text) ? [wordOption('text', unquoted(text), { word: unquoted(text) })] : [];
@@ -267,7 +267,7 @@ const unquoted = (text) => text.replace(/^"(.+)"$/, '$1');
 /** @param {string} where @param {string} word @param {Pick} value @returns {PickOption} */
 const wordOption = (where, word, value) => ({
   value,
-  text: [make('span', { class: 'second' }, `${where} has `), word],
+  text: [make('span', { class: 'second' }, `${where} contains `), word],
   group: 'Spans with this word',
 });
 

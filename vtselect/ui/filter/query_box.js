@@ -83,7 +83,7 @@ export function queryBox(within, done, signal) {
     { class: 'query-box' },
     make('div', { class: 'field' }, area, options.list),
     make('button', { type: 'button', class: 'button', onclick: run }, 'Run'),
-    make('button', { type: 'button', class: 'quiet act', onclick: leave }, 'As chips'),
+    make('button', { type: 'button', class: 'quiet act', onclick: leave }, 'Edit as filters'),
   );
 }
 

@@ -24,7 +24,7 @@ const OF_THE_MENU = /** @type {const} */ ([
 /** @param {AbortSignal} signal */
 export function bar(signal) {
   const nav = make('nav', { 'aria-label': 'Pages' });
-  const home = make('a', { class: 'home' }, 'Traces');
+  const home = make('a', { class: 'home' }, 'vt');
   const range = rangeButton(signal);
   const draw = () => {
     const here = path();

@@ -28,8 +28,8 @@ export function bindFrameKeys(signal) {
       { keys: 'g s', does: 'Services', run: page('services') },
       { keys: 'g m', does: 'Map', run: page('map') },
       { keys: 'g l', does: 'Live', run: page('live') },
-      { keys: 'y', does: 'Copy a link to what is shown', run: () => void copyLink() },
-      { keys: '?', does: 'This list', run: showKeys },
+      { keys: 'y', does: 'Copy a link to this view', run: () => void copyLink() },
+      { keys: '?', does: 'Show this list', run: showKeys },
     ],
     signal,
   );
@@ -65,11 +65,11 @@ export function showKeys() {
   );
   const dialog = make(
     'dialog',
-    { class: 'keys', 'aria-label': 'Keys', onclose: () => dialog.remove() },
+    { class: 'keys', 'aria-label': 'Keyboard shortcuts', onclose: () => dialog.remove() },
     make(
       'div',
       { class: 'row' },
-      make('h1', {}, 'Keys'),
+      make('h1', {}, 'Keyboard shortcuts'),
       make('span', { class: 'push' }),
       button('Close', () => dialog.close()),
     ),

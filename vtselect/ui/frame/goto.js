@@ -29,7 +29,7 @@ const PAGES = /** @type {const} */ ([
 
 export function openGoto() {
   const life = new AbortController();
-  const field = make('input', { 'aria-label': 'Go to', placeholder: 'Paste a trace id, a log line or a link; or type a service' });
+  const field = make('input', { 'aria-label': 'Go to', placeholder: 'Paste a trace ID, a log line or a link, or type a service name' });
   const dialog = make('dialog', {
     class: 'goto-dialog',
     'aria-label': 'Go to',
@@ -44,7 +44,7 @@ export function openGoto() {
     dialog.close();
     go(href);
   };
-  const options = /** @type {Options<string>} */ (new Options(field, open, 'Found'));
+  const options = /** @type {Options<string>} */ (new Options(field, open, 'Results'));
   dialog.append(make('label', { class: 'field' }, icon('search'), field), options.list);
   const reader = new Reader(options, open, life.signal);
   field.addEventListener('input', () => void reader.read(field.value, false));
@@ -93,12 +93,12 @@ class Reader {
     const sure = ids.length === 1 && ids[0]?.trace ? ids[0] : null;
     if (sure && pasted) return this.open(toTrace(sure));
     if (sure) return this.#show([target(`Trace ${sure.trace}`, sure.span && `span ${sure.span}`, toTrace(sure))]);
-    this.#show([], 'Looking for these ids…');
+    this.#show([], 'Looking up these IDs…');
     try {
       const found = await lookUp(ids, this.signal);
       if (turn !== this.#turn) return undefined;
       if (found.length === 1 && pasted && found[0]) return this.open(found[0].value);
-      return this.#show(found, found.length ? '' : 'No trace or span with such an id is stored.');
+      return this.#show(found, found.length ? '' : 'No trace or span found with this ID.');
     } catch (error) {
       if (turn === this.#turn && !this.signal.aborted)
         this.#show(
@@ -117,7 +117,7 @@ class Reader {
     }));
     // What was shown for another text must not be taken for this one.
     const last = lastOpened(typed);
-    this.#show(typed ? pages : [...last, ...pages], 'Reading the names of services …');
+    this.#show(typed ? pages : [...last, ...pages], 'Loading services …');
     const known = await services().catch(() => []);
     if (turn !== this.#turn || this.signal.aborted) return;
     const rank = (/** @type {string} */ name) => name.toLowerCase().indexOf(typed);
@@ -130,7 +130,7 @@ class Reader {
       group: 'Services',
     }));
     const all = typed ? [...found, ...pages, ...last] : [...last, ...pages, ...found];
-    this.#show(all, all.length ? '' : 'No service or page has this name, and there is no id in it.');
+    this.#show(all, all.length ? '' : 'No service or page has this name, and it contains no ID.');
   }
 
   /** @param {Target[]} targets @param {string} [hint] */
@@ -152,7 +152,7 @@ function lastOpened(typed) {
     const { parts, pipes } = parse(id);
     const text = kind === 'trace' ? title : [...parts.map(spoken), pipes].filter(Boolean).join(', ');
     const hint = `${kind === 'trace' ? `trace ${id.slice(0, 8)}` : 'filter'}, ${minute(fromMs(at))}`;
-    return text.toLowerCase().includes(typed) ? [{ ...target(text, hint, href), group: 'Opened last' }] : [];
+    return text.toLowerCase().includes(typed) ? [{ ...target(text, hint, href), group: 'Recently opened' }] : [];
   });
 }
 

@@ -49,32 +49,32 @@ function panel(close) {
   return [
     title('Theme'),
     choices('theme', [
-      ['system', 'As the system'],
+      ['system', 'System'],
       ['light', 'Light'],
       ['dark', 'Dark'],
     ]),
-    title('Times'),
+    title('Time zone'),
     choices('utc', [
       ['no', 'Local'],
       ['yes', 'UTC'],
     ]),
-    title('Keys of one letter'),
+    title('Single-key shortcuts'),
     choices('letters', [
       ['on', 'On'],
       ['off', 'Off'],
     ]),
     title('Page'),
-    choice('List of keys', closing(showKeys), { hint: '?' }),
+    choice('Keyboard shortcuts', closing(showKeys), { hint: '?' }),
     choice(
       'Copy link',
       closing(() => void copyLink()),
       { hint: 'y' },
     ),
-    make('a', { class: 'choice', href: link('usage'), onclick: close }, 'Usage of the disks'),
-    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('retention'), onclick: close }, 'Retention of days'),
-    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Status of the store'),
+    make('a', { class: 'choice', href: link('usage'), onclick: close }, 'Storage usage'),
+    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('retention'), onclick: close }, 'Data retention'),
+    known?.rights.includes('admin') && make('a', { class: 'choice', href: link('status'), onclick: close }, 'Storage status'),
     (known?.user || known?.refusal) && choice('Sign out', async () => (await import('./sign_in.js')).signOut(), { hint: known.user ?? '' }),
-    known?.groups_are_cut && title('Your provider did not send all your groups: you may lack tenants'),
+    known?.groups_are_cut && title('Your identity provider did not send all your groups: some tenants may be missing'),
     known?.version && title(`vt ${known.version}`),
   ];
 }

@@ -17,7 +17,7 @@ export function rangeNote(signal) {
   const draw = () => {
     const wrong = hasRange() ? misread() : '';
     note.hidden = !wrong;
-    note.textContent = wrong && `${wrong} What is shown is of the last ${range().last}.`;
+    note.textContent = wrong && `${wrong} Showing the last ${range().last}.`;
   };
   draw();
   watch(draw, signal);
@@ -67,7 +67,7 @@ function panel(close) {
       },
     },
     make('span', { class: 'field' }, field),
-    make('button', { class: 'button' }, 'Set'),
+    make('button', { class: 'button' }, 'Apply'),
   );
   const lasts = RANGES.map((text) =>
     make(

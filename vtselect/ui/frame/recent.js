@@ -33,7 +33,7 @@ function note() {
   if (!what) return;
   const now = {
     ...what,
-    title: document.title.replace(/ · Traces$/, ''),
+    title: document.title.replace(/ · vt$/, ''),
     href: location.pathname + location.search,
     tenant: get('tenant'),
     at: Date.now(),

@@ -50,7 +50,7 @@ function show({ passwords, providers }, done) {
         dialog.remove();
         done();
       }),
-    !passwords && !providers.length && make('p', {}, 'This server takes tokens only, and your browser has brought no valid one.'),
+    !passwords && !providers.length && make('p', {}, 'This server accepts only tokens, and your browser did not send a valid one.'),
   );
   document.body.append(dialog);
   dialog.showModal();
@@ -84,7 +84,7 @@ function passwordForm(done) {
   return make(
     'form',
     { onsubmit: send },
-    make('label', {}, 'Name', make('span', { class: 'field' }, name)),
+    make('label', {}, 'Username', make('span', { class: 'field' }, name)),
     make('label', {}, 'Password', make('span', { class: 'field' }, password)),
     error,
     make('button', { class: 'button' }, 'Sign in'),
@@ -102,12 +102,12 @@ export async function signOut() {
 /** For a user who may read no spans, or not those of this tenant. @param {string} why As the server says it */
 export function refused(why) {
   return notice(
-    'You may not see this',
+    'Access denied',
     make('p', {}, sentence(why)),
     make(
       'p',
       { class: 'row' },
-      button('Sign in as somebody else', () => void signOut()),
+      button('Sign in as another user', () => void signOut()),
       get('tenant') && make('a', { class: 'button', href: link('', { tenant: null }) }, 'Your own tenant'),
     ),
   );

@@ -52,7 +52,7 @@ function listed(tenants, now, show) {
 
 /** Tenants that have no names are not listed. @param {(tenant: string) => void} show */
 function other(show) {
-  const field = make('input', { 'aria-label': 'Another tenant', placeholder: 'Another: 12:0', pattern: '\\d+(:\\d+)?' });
+  const field = make('input', { 'aria-label': 'Other tenant', placeholder: 'Other: 12:0', pattern: '\\d+(:\\d+)?' });
   return make(
     'form',
     {

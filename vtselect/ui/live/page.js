@@ -39,14 +39,9 @@ export function open(root, { signal }) {
     range: { from: fromMs(Date.now() - 3_600_000), to: fromMs(Date.now()), last: '1h' },
   });
   const list = new LiveList(signal);
-  fill(
-    root,
-    make('div', { class: 'line filter-line' }, filterBar({ within, hint: 'Only spans that match' }, signal)),
-    list.head,
-    list.table,
-  );
+  fill(root, make('div', { class: 'line filter-line' }, filterBar({ within, hint: 'Filter spans' }, signal)), list.head, list.table);
   walkRows(list.table, 'a.whole', signal);
-  bind('Live', [{ keys: ' ', does: 'Pause, go on', run: () => list.toggle() }], signal);
+  bind('Live', [{ keys: ' ', does: 'Pause or resume', run: () => list.toggle() }], signal);
   let asked = '\n';
   const follow = () => {
     const now = join(filter().parts) || '*';
@@ -102,8 +97,8 @@ class LiveList {
         [
           ['Start', 'start'],
           ['Span', 'what'],
-          ['Took', 'n took'],
-          ['Kind or failure', 'message'],
+          ['Duration', 'n took'],
+          ['Kind or error', 'message'],
           ...this.columns.map((field) => [label(field), 'column']),
         ],
         [this.body],
@@ -132,7 +127,7 @@ class LiveList {
 
   toggle() {
     this.#isHeld = !this.#isHeld;
-    this.button.textContent = this.#isHeld ? 'Go on' : 'Pause';
+    this.button.textContent = this.#isHeld ? 'Resume' : 'Pause';
     this.#flush();
   }
 
@@ -158,7 +153,7 @@ class LiveList {
       } catch (error) {
         if (asked.signal.aborted) return;
         const isBusy = error instanceof ApiError && error.status === 429;
-        fill(this.trouble, isBusy ? 'The server is busy. Trying again.' : failure(error, () => location.reload()));
+        fill(this.trouble, isBusy ? 'The server is busy. Retrying.' : failure(error, () => location.reload()));
         if (error instanceof ApiError && error.status >= 400 && error.status < 500 && !isBusy) return;
       }
       // The connection ended: a server that restarts is back soon.
@@ -204,7 +199,7 @@ class LiveList {
     const seconds = Math.min(RATE_OVER, Math.max(1, (Date.now() - this.#began - BEFORE) / 1000));
     const waiting = this.#waiting.length;
     const state = this.#isPaused
-      ? `Paused: ${waiting >= MOST ? `more than ${count(MOST)}` : count(waiting)} wait`
+      ? `Paused: ${waiting >= MOST ? `more than ${count(MOST)}` : count(waiting)} waiting`
       : this.body.rows.length
         ? ''
         : 'Waiting for spans';
@@ -216,7 +211,11 @@ class LiveList {
       make('span', { class: this.#isPaused ? 'warning' : 'second' }, state),
       this.#late > LATE &&
         spans > 0 &&
-        make('span', { class: 'warning' }, `These ended ${duration(this.#late * 1e6)} ago: the server is busy, or they are sent late`),
+        make(
+          'span',
+          { class: 'warning' },
+          `These spans ended ${duration(this.#late * 1e6)} ago: the server is busy, or they were sent late`,
+        ),
     );
   }
 

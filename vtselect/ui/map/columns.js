@@ -16,7 +16,7 @@ const MOST_BEND = 240;
 
 /** @param {Node} node */
 const textOf = ({ kind, name, members, isRepeated }) =>
-  `${isRepeated ? '↩ ' : ''}${{ service: name || 'without a name', group: `${name} (${members.length})`, more: `${members.length} more` }[kind]}`;
+  `${isRepeated ? '↩ ' : ''}${{ service: name || 'unnamed', group: `${name} (${members.length})`, more: `${members.length} more` }[kind]}`;
 
 /** The pieces of a name between which a line may end. @param {Node} node */
 export const piecesOf = (node) => textOf(node).split(/(?<=[-_./: ])/);

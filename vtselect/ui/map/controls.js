@@ -32,7 +32,7 @@ const choices = (title, label, buttons) =>
 const stepsOf = (side, title) =>
   choices(
     title,
-    `Steps of ${side}`,
+    `Depth of ${side}`,
     [1, 2, 3].map((step) => pressed(String(step), steps(side) === step, { [side]: String(step) })),
   );
 
@@ -52,6 +52,6 @@ export function controls(grouping) {
     chipOf('open', 'group', 'Show all groups'),
     ...(get('service') ? [stepsOf('callers', 'Callers'), stepsOf('callees', 'Callees')] : []),
     make('span', { class: 'push' }),
-    button(isTable ? 'As map' : 'As table', () => change({ view: isTable ? 'map' : 'table' }), 'quiet act'),
+    button(isTable ? 'Map view' : 'Table view', () => change({ view: isTable ? 'map' : 'table' }), 'quiet act'),
   ];
 }

@@ -38,7 +38,7 @@ export function drawMap(graph, { width, seconds, centre, silent }) {
     make(
       'span',
       { class: 'numbers titles', style: { left: `${left}px` }, 'aria-hidden': 'true' },
-      ['per s', 'failed', '95 % in'].map((text) => make('span', {}, text)),
+      ['per s', 'failed', 'p95'].map((text) => make('span', {}, text)),
     ),
   );
   const body = make(
@@ -101,7 +101,7 @@ function numbersOf({ edge, numbers, fromY, toY }, left, thick, seconds) {
       rate(calls / seconds),
       unseen(' per second, '),
     ),
-    make(isBad ? 'b' : 'span', { class: isBad ? 'failed' : 'second' }, share(failed / calls), unseen(' failed, 95 % under ')),
+    make(isBad ? 'b' : 'span', { class: isBad ? 'failed' : 'second' }, share(failed / calls), unseen(' failed, p95 ')),
     make(isSlow(call) ? 'b' : 'span', { class: isSlow(call) ? 'warning' : '' }, duration(call.p95)),
   );
   if (call.wait_p95 === undefined) return [above];

@@ -33,7 +33,7 @@ export function open(root, { signal }) {
   const within = () => ({ query: query(), range: range() });
   fill(
     root,
-    make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Count only calls that match' }, signal)),
+    make('div', { class: 'line filter-line' }, middle, filterBar({ within, hint: 'Filter calls' }, signal)),
     make('div', { class: 'tab-line map-controls' }, nameFinder('Find a service', signal).element, buttons, copying),
     part.element,
   );
@@ -105,8 +105,8 @@ function content({ calls, namespaces, instead }, width) {
     grouping !== 'none' &&
       groups.size === 0 &&
       `No two services have ${grouping === 'name' ? 'the first word of their names' : 'a namespace'} in common.`,
-    whole.isDense && 'Only calls that are slow or fail have numbers. Point at a service to see its calls.',
-    whole.leftOut > 0 && `${counted(whole.leftOut, 'line')} that would go back are left out: the table has all calls.`,
+    whole.isDense && 'Only slow or failing calls show numbers. Hover over a service to see its calls.',
+    whole.leftOut > 0 && `${counted(whole.leftOut, 'line')} that would point backwards are hidden: the table lists all calls.`,
   ].filter(Boolean);
   return [
     notes.length > 0 && make('p', { class: 'note' }, notes.join(' ')),
@@ -138,19 +138,21 @@ function narrowed(calls, groups) {
 /** @param {HTMLElement[]} instead */
 const noCalls = (instead) =>
   notice(
-    get('service') ? `No calls from or to ${get('service')} here` : 'No service called another in this time',
+    get('service') ? `No calls from or to ${get('service')} found` : 'No calls between services in this time range',
     instead,
     make(
       'p',
       { class: 'row' },
-      get('q') && button('Without the filter', () => change({ q: null })),
+      get('q') && button('Clear the filter', () => change({ q: null })),
       make('a', { class: 'button', href: link('services') }, 'Services'),
     ),
   );
 
 function noneLeft() {
   const ofThese = isSought() || get('open') ? ' of these services' : '';
-  const title = get('only') ? `No calls${ofThese} fail by 1 % or more, or are clearly slower than before` : 'No service here has this name';
+  const title = get('only')
+    ? `No calls${ofThese} have an error rate of 1 % or more, or are significantly slower than before`
+    : 'No service matches this name';
   return notice(
     title,
     button('Show all calls', () => change({ find: null, only: null, open: null })),
@@ -166,9 +168,9 @@ function legend({ nodes, edges }) {
     make('b', { class: 'failed' }, 'Failed'),
     ': 1 % or more. ',
     make('b', { class: 'warning' }, 'Slow'),
-    ': clearly longer than in the same time before. A click on numbers opens these calls in Explore.',
-    edges.some(({ call }) => call.connection === 'messaging') && ' Dashed: a queue, with what 95 % of its messages wait at most.',
-    edges.some(({ pairs }) => pairs > 1) && ' Where a line stands for several pairs, its colour and its time are those of the worst.',
-    [...nodes.values()].some((node) => node.isRepeated) && ' ↩: shown once more, as a call goes back to it.',
+    ': significantly slower than in the previous period. Click the numbers to open these calls in Explore.',
+    edges.some(({ call }) => call.connection === 'messaging') && ' Dashed: a queue, with the p95 wait time of its messages.',
+    edges.some(({ pairs }) => pairs > 1) && ' A line that represents several pairs shows the colour and duration of the worst one.',
+    [...nodes.values()].some((node) => node.isRepeated) && ' ↩: shown again because a call goes back to it.',
   );
 }

@@ -27,7 +27,7 @@ export function callTable(calls) {
   const hasWaits = calls.some((call) => call.wait_p95 !== undefined);
   const service = (/** @type {string} */ name) => [
     make('span', { class: silent.has(name) ? 'mark' : `mark s${place(name)}` }),
-    make('b', {}, name || 'without a name'),
+    make('b', {}, name || 'unnamed'),
   ];
   const row = (/** @type {Call} */ call) =>
     make(
@@ -42,8 +42,8 @@ export function callTable(calls) {
       time(call.p95, isSlow(call) ? call.before?.p95 : undefined),
       hasWaits && time(call.wait_p95, waitsLonger(call) ? call.before?.wait_p95 : undefined),
     );
-  const titles = ['Caller', 'Called', ['Calls', 'n wide'], ['Per second', 'n wide'], ['Failed', 'n'], ['Half under', 'n wide']];
-  const last = numeric('95 % under', ...(hasWaits ? ['95 % wait under'] : []));
+  const titles = ['Caller', 'Callee', ['Calls', 'n wide'], ['Per second', 'n wide'], ['Failed', 'n'], ['p50', 'n wide']];
+  const last = numeric('p95', ...(hasWaits ? ['p95 queue wait'] : []));
   return make('div', { class: 'scroll' }, table('calls', [...titles, ...last], calls.toSorted(worstFirst).map(row)));
 }
 

@@ -1,3 +1,8 @@
 // What the ways are called in which a day is kept.
 
-export const KINDS = { whole: 'Whole', thinned: 'Thinned', bucket: 'Whole in the bucket', thinned_in_bucket: 'Thinned in the bucket' };
+export const KINDS = {
+  whole: 'Full',
+  thinned: 'Downsampled',
+  bucket: 'Full in object storage',
+  thinned_in_bucket: 'Downsampled in object storage',
+};

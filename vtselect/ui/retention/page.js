@@ -29,7 +29,7 @@ export function open(root, { signal }) {
 function draw(body, overview) {
   const { kinds, total, currency, days, rules, silent, warnings } = overview;
   const troubles = [
-    ...silent.map((node) => `${node} does not answer: what it holds is missing here.`),
+    ...silent.map((node) => `${node} is not responding: its data is missing from this page.`),
     ...warnings.map(({ text, runbook }) => `${text.charAt(0).toUpperCase()}${text.slice(1)}. See ${runbook} in docs/runbooks.md.`),
   ];
   fill(
@@ -42,16 +42,16 @@ function draw(body, overview) {
       kinds.length !== 1 && figure('All', days.length, total, currency),
     ),
     make('p', { class: 'retention-text' }, policy(overview)),
-    rules && make('details', { class: 'retention-text' }, make('summary', {}, 'The file of rules'), make('pre', {}, rules.text)),
+    rules && make('details', { class: 'retention-text' }, make('summary', {}, 'Rules file'), make('pre', {}, rules.text)),
     days.length > 0 &&
-      make('div', { class: 'scroll retention-days', tabindex: '0', role: 'region', 'aria-label': 'Days' }, dayTable(overview)),
+      make('div', { class: 'scroll retention-days', tabindex: '0', role: 'region', 'aria-label': 'Partitions' }, dayTable(overview)),
     make('p', { class: 'retention-text second small' }, footnote(overview)),
   );
 }
 
 /** @param {string} name @param {number} days @param {Size} of @param {string} currency */
 function figure(name, days, of, currency) {
-  const cost = of.monthly_cost === null ? '' : `, ${money(of.monthly_cost)} ${currency} a month`;
+  const cost = of.monthly_cost === null ? '' : `, ${money(of.monthly_cost)} ${currency} per month`;
   return make(
     'div',
     {},
@@ -63,14 +63,14 @@ function figure(name, days, of, currency) {
 
 /** @param {Overview} overview */
 function policy({ rules, bucket, closed_before: closed }) {
-  const found = rules?.names.length ? `Traces that a rule finds stay (${rules.names.join(', ')}). ` : '';
-  const rest = rules?.one_in ? `Of the rest, one trace in ${count(rules.one_in)} is kept.` : 'All other traces are deleted.';
+  const found = rules?.names.length ? `Traces that match a rule are kept (${rules.names.join(', ')}). ` : '';
+  const rest = rules?.one_in ? `1 in ${count(rules.one_in)} of the other traces is kept.` : 'All other traces are deleted.';
   return [
     rules
-      ? `Days are thinned ${counted(rules.full_days, 'day')} after their end. ${found}${rest}`
-      : 'There are no keep rules, so no day is thinned. "vtctl retention try" says what rules would save.',
-    bucket && `Days move to the bucket ${counted(bucket.after_days, 'day')} after their end (${bucket.url}).`,
-    closed && `Days before ${closed} take no more spans.`,
+      ? `Daily partitions are downsampled ${counted(rules.full_days, 'day')} after they end. ${found}${rest}`
+      : 'There are no retention rules, so nothing is downsampled. "vtctl retention try" estimates what rules would save.',
+    bucket && `Partitions move to object storage ${counted(bucket.after_days, 'day')} after they end (${bucket.url}).`,
+    closed && `Partitions before ${closed} are read-only.`,
   ]
     .filter(Boolean)
     .join(' ');
@@ -93,14 +93,14 @@ function dayTable({ days, bucket, currency }) {
       hasCosts && n(day.monthly_cost === null ? '–' : money(day.monthly_cost)),
       make('td', { class: 'second note-cell' }, note(day)),
     );
-  const sizes = ['Spans', 'On disks', ...(bucket ? ['In the bucket'] : []), ...(hasCosts ? [`${currency} a month`] : [])];
-  return table(null, ['Day, in UTC', 'Kept', ...numeric(...sizes), ['Note', 'note-cell']], days.map(row));
+  const sizes = ['Spans', 'On disk', ...(bucket ? ['In object storage'] : []), ...(hasCosts ? [`${currency} per month`] : [])];
+  return table(null, ['Partition (UTC day)', 'State', ...numeric(...sizes), ['Note', 'note-cell']], days.map(row));
 }
 
 /** @param {Day} day */
 function note({ spans_before: before, undo_until: until, note: next }) {
   const end = until === null ? null : fromMs(until * 1000);
-  return [before !== null && `thinned from ${counted(before, 'span')}`, end && `can be undone until ${when(end)} ${zone(end)}`, next]
+  return [before !== null && `downsampled from ${counted(before, 'span')}`, end && `can be undone until ${when(end)} ${zone(end)}`, next]
     .filter(Boolean)
     .join(', ');
 }
@@ -108,9 +108,10 @@ function note({ spans_before: before, undo_until: until, note: next }) {
 /** @param {Overview} overview */
 function footnote({ days, total }) {
   return [
-    'Of all tenants. On disks, the bytes of every copy count.',
-    days.some((day) => day.undo_until !== null) && 'A day frees its space when it can no longer be undone by "vtctl retention undo DAY".',
-    total.monthly_cost === null && 'Costs need --usage.gigabytePrice, and --usage.bucketGigabytePrice for a bucket.',
+    'Covers all tenants. Disk sizes include all replicas.',
+    days.some((day) => day.undo_until !== null) &&
+      'A downsampled partition frees its space once "vtctl retention undo DAY" can no longer restore it.',
+    total.monthly_cost === null && 'To show costs, set --usage.gigabytePrice, and --usage.bucketGigabytePrice for object storage.',
   ]
     .filter(Boolean)
     .join(' ');

@@ -27,13 +27,13 @@ function worse(now, usual, tail) {
   /** @type {Change[]} */
   const found = [];
   // All failing weighs as much as a thousand times slower.
-  if (failsMore(now, usual)) found.push({ text: `fails more${tail}`, kind: 'failed', weight: 2 + 9 * (now.failed - usual.failed) });
+  if (failsMore(now, usual)) found.push({ text: `more errors${tail}`, kind: 'failed', weight: 2 + 9 * (now.failed - usual.failed) });
   if (slower) found.push({ text: `${timesAs(slower)} slower${tail}`, kind: 'warning', weight: 1 + Math.min(10, Math.log2(slower)) });
   return found;
 }
 
 const JUMPS = /** @type {const} */ ([
-  { mark: 'failing', text: 'fails more', kind: 'failed', weight: 2 },
+  { mark: 'failing', text: 'more errors', kind: 'failed', weight: 2 },
   { mark: 'slower', text: 'slower', kind: 'warning', weight: 1.5 },
 ]);
 
@@ -46,7 +46,7 @@ const lasting = (marks) =>
  * @param {Measured} one @param {Mark[]} marks Its own @returns {Change[]} The heaviest first
  */
 export function changesOf({ now, before }, marks) {
-  if (now.count === 0) return [{ text: 'no requests any more', kind: 'warning', weight: 1 }];
+  if (now.count === 0) return [{ text: 'requests stopped', kind: 'warning', weight: 1 }];
   const found = before ? worse(now, before, '') : [];
   for (const { mark, ...jump } of JUMPS) {
     const first = lasting(marks).find(({ kind }) => kind === mark);

@@ -38,7 +38,7 @@ export function charts(steps, { step, time, marks, service }) {
   return make(
     'div',
     { class: 'service-charts' },
-    chart(`Requests per ${round(step * 1e6)}, failed ones on top`, course(steps, `${count(total)} requests over time`, most), count(most)),
-    chart('What 95 % stay under, and half', durationCourse(steps, longest), round(longest)),
+    chart(`Requests per ${round(step * 1e6)}, failures on top`, course(steps, `${count(total)} requests over time`, most), count(most)),
+    chart('Duration: p95 and p50', durationCourse(steps, longest), round(longest)),
   );
 }

@@ -87,7 +87,7 @@ function allServices(root, signal) {
 /** `the hour before`. */
 function timeBefore() {
   const named = /** @type {Record<number, string>} */ ({ 3600: 'hour', 86_400: 'day', 604_800: 'week' })[seconds(range())];
-  return `the ${named ?? (range().last || 'same time')} before`;
+  return `the previous ${named ?? (range().last || 'period')}`;
 }
 
 /** `others` took no requests; `instead` says what to do where there is none at all. @param {AbortSignal} signal */
@@ -110,10 +110,10 @@ async function ask(signal) {
 
 /** @param {Awaited<ReturnType<typeof ask>>} found */
 function listed({ services, time, others, instead }) {
-  if (instead.length > 0) return notice('No service sent spans in this time', instead);
+  if (instead.length > 0) return notice('No service sent spans in this time range', instead);
   const fits = (/** @type {string} */ name) => hasWords(name, get('find'));
   const [shown, idle] = [services.filter(({ value }) => fits(value)), others.filter(fits)];
-  if (get('find') && shown.length + idle.length === 0) return notice(`No service of this time has “${get('find')}” in its name`);
+  if (get('find') && shown.length + idle.length === 0) return notice(`No service in this time range has “${get('find')}” in its name`);
   return [
     measuredTable(shown, { title: 'Service', name: nameOf, time, sorted: true }),
     idle.length > 0 &&
@@ -132,5 +132,5 @@ const nameOf = (name) =>
     'a',
     { class: 'whole', href: name ? link('services', { service: name }) : link('', { q: lacks(SERVICE) }) },
     make('span', { class: `mark s${place(name)}` }),
-    make('b', {}, name || 'without a name'),
+    make('b', {}, name || 'unnamed'),
   );

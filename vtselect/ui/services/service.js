@@ -78,7 +78,7 @@ function overTime(part, { service, only, requests, marks }) {
       fill(
         body,
         steps && charts(steps, { step, time: covered(now, step), marks: known, service }),
-        instead.length > 0 && notice('It sent no spans in this time', instead),
+        instead.length > 0 && notice('This service sent no spans in this time range', instead),
       ),
   );
 }
@@ -118,7 +118,8 @@ function measured(part, { only, requests, marks }, { field, title }, judge) {
   void part.show(
     async (stop) => ({ ...(await measure(requests, field, now, stop)), marks: await marks }),
     (found, body) => {
-      if (found.measured.length === 0) return fill(body, make('p', { class: 'none' }, 'It served no requests in this time.'));
+      if (found.measured.length === 0)
+        return fill(body, make('p', { class: 'none' }, 'This service served no requests in this time range.'));
       const judged = found.measured.map((one) => ({ ...one, ...judge(one, found.measured, found.marks) }));
       return fill(body, measuredTable(judged, { title, name, time: covered(now, found.step) }));
     },
@@ -134,8 +135,8 @@ function errors(part, { only }) {
   void part.show(
     (stop) => rows(errorQuery(only), times(range()), { signal: stop }),
     ({ rows: found }, body) => {
-      if (found.length === 0) return fill(body, make('p', { class: 'none' }, 'Nothing failed.'));
-      const titles = [['Failed', 'n first'], 'Operation', 'Last message', 'Last'];
+      if (found.length === 0) return fill(body, make('p', { class: 'none' }, 'No errors.'));
+      const titles = [['Failed', 'n first'], 'Operation', 'Last message', 'Last seen'];
       return fill(body, make('div', { class: 'scroll' }, table('errors', titles, found.map(errorRow))));
     },
   );
@@ -161,7 +162,7 @@ function neighbours(part, service, queues) {
     (stop) => callsOf({ query: '*', range: range(), service, depth: 1 }, stop),
     ({ calls }, body) => {
       fill(queues, calls.filter((call) => call.callee === service && call.wait_p95 !== undefined).map(waiting));
-      fill(body, calls.length ? callTable(calls) : make('p', { class: 'none' }, 'It calls nobody, and nobody calls it.'));
+      fill(body, calls.length ? callTable(calls) : make('p', { class: 'none' }, 'This service has no callers or callees.'));
     },
   );
 }
@@ -174,7 +175,7 @@ function waiting(call) {
     {},
     'Messages from ',
     make('b', {}, call.caller),
-    ` wait in the queue: half under ${duration(call.wait_p50 ?? 0)}, 95 % under `,
+    ` wait in the queue: p50 ${duration(call.wait_p50 ?? 0)}, p95 `,
     make('b', { class: isLong ? 'warning' : '' }, duration(call.wait_p95 ?? 0)),
     isLong && `, usually ${duration(call.before?.wait_p95 ?? 0)}`,
     '.',

@@ -18,8 +18,8 @@ import { hasOtherRate, isSlower } from './changes.js';
 const COLUMNS = /** @type {const} */ ([
   ['rate', 'Per second', rate, 'wide'],
   ['failed', 'Failed', share, ''],
-  ['p50', 'Half under', duration, 'wide'],
-  ['p95', '95 % under', duration, ''],
+  ['p50', 'p50', duration, 'wide'],
+  ['p95', 'p95', duration, ''],
 ]);
 
 /** @param {Row[]} rows @param {string} by */
@@ -49,10 +49,10 @@ export function measuredTable(rows, { title, name, time, sorted = false }) {
     );
   const titles = [
     head('name', title, 'what'),
-    head('changed', 'Changed', 'changes'),
+    head('changed', 'Change', 'changes'),
     ...COLUMNS.map(([id, text, , kind]) => head(id, text, `n ${kind}`)),
     ['Requests over time', 'course-cell wide'],
-    ['95 % and half over time', 'course-cell wide'],
+    ['p95 and p50 over time', 'course-cell wide'],
   ];
   const row = (/** @type {Row} */ one) => {
     const marked = (/** @type {Element} */ chart, kind = '') =>

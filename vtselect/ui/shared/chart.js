@@ -132,7 +132,7 @@ export function durationCourse(steps, most) {
       })
       .join('');
   const label = known.length
-    ? `Over time, 95 % took under ${duration(Math.min(...known))} to ${duration(Math.max(...known))}`
+    ? `p95 over time, from ${duration(Math.min(...known))} to ${duration(Math.max(...known))}`
     : 'No durations over time';
   return svg(
     'svg',

@@ -21,7 +21,7 @@ export async function holdFile(file) {
   const own = read.flatMap((one) => one?.data ?? (one?.traceID ? [one] : []));
   const found = own.length ? own : (await transform(read.length > 1 ? together(read) : text)).data;
   const traces = found.filter((/** @type {any} */ one) => one?.spans?.length);
-  if (traces.length === 0) throw new Error(`there is no trace in ${file.name}`);
+  if (traces.length === 0) throw new Error(`no trace found in ${file.name}`);
   const trace = traces.reduce((/** @type {any} */ best, /** @type {any} */ one) => (one.spans.length > best.spans.length ? one : best));
   held.set(file.name, { name: file.name, trace });
 }
@@ -35,7 +35,7 @@ function documents(text) {
       const lines = text.split('\n').filter((line) => line.trim());
       return lines.map((line) => JSON.parse(line));
     } catch {
-      throw new Error(`this is no JSON: ${error instanceof Error ? error.message : error}`);
+      throw new Error(`invalid JSON: ${error instanceof Error ? error.message : error}`);
     }
   }
 }

@@ -17,14 +17,14 @@ export async function latest(filter, signal) {
     return make(
       'p',
       { class: 'row' },
-      `The latest one is of ${when(last)}.`,
-      button('Go there', () => change(to)),
+      `The latest match is from ${when(last)}.`,
+      button('Jump to that time', () => change(to)),
     );
   }
   const {
     rows: [any],
   } = await rows('* | limit 1 | fields _time', {}, { signal });
-  return any ? make('p', {}, 'Nothing in the store matches this filter.') : sending();
+  return any ? make('p', {}, 'No stored span matches this filter.') : sending();
 }
 
 /** The same where nothing is there at this time; else nothing. @param {string} filter LogsQL @param {import('./time.js').Range} range @param {AbortSignal} signal */
@@ -36,7 +36,7 @@ export async function latestUnlessHere(filter, range, signal) {
 /** On an empty store. */
 function sending() {
   return [
-    make('p', {}, 'Nothing is stored yet. Have an application send its spans:'),
+    make('p', {}, 'No spans are stored yet. Configure an application to send them:'),
     make(
       'pre',
       { class: 'mono' },

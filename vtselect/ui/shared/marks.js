@@ -28,7 +28,7 @@ const word = (mark) => (mark.kind === 'version' ? mark.version : mark.kind);
 
 /** @param {Mark} mark */
 const sentence = (mark) =>
-  `${minute(mark.at)} ${mark.service} ${mark.kind === 'version' ? `${mark.version} is first seen` : `${mark.name}: ${mark.kind}`}`;
+  `${minute(mark.at)} ${mark.service} ${mark.kind === 'version' ? `${mark.version} first seen` : `${mark.name}: ${mark.kind}`}`;
 
 /**
  * Lines over the whole height of a chart that has a position, and that shows the range from its left edge to its right one.

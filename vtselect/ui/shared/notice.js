@@ -34,13 +34,13 @@ export function notLoaded(what, error) {
 
 /** What users lack, by the server's word for it. */
 const RIGHTS = /** @type {Record<string, string>} */ ({
-  select: 'Your user may not read spans: that takes the right “select”.',
-  administer: 'Only users with the right “admin” may see this.',
+  select: 'You cannot read spans: this requires the “select” permission.',
+  administer: 'This page requires the “admin” permission.',
 });
 
 /** A text of the server as a sentence. Names and addresses at its begin stay as they are. @param {string} text */
 export function sentence(text) {
-  const lacked = RIGHTS[/^the user has no right to (\w+)$/.exec(text.trim())?.[1] ?? ''];
+  const lacked = RIGHTS[/^the user has no (?:permission|right) to (\w+)$/.exec(text.trim())?.[1] ?? ''];
   return (
     lacked ??
     text
@@ -56,7 +56,9 @@ export function estimatesNote() {
   note.hidden = true;
   onEstimates((isAny) => {
     note.hidden = !isAny;
-    note.textContent = isAny ? 'Numbers are estimated: some of these days are thinned. Lists have only the traces that were kept.' : '';
+    note.textContent = isAny
+      ? 'Numbers are estimated: this time range includes downsampled data. Lists show only the retained traces.'
+      : '';
   });
   return note;
 }
@@ -66,13 +68,16 @@ export function partialNote() {
   return make(
     'p',
     { class: 'note warning', role: 'status' },
-    `${sentence(`${partialReason()}.`)} What is shown may lack spans, and numbers may be too low.`,
+    `${sentence(`${partialReason()}.`)} Results may be missing spans, and numbers may be too low.`,
   );
 }
 
 /** Replaces "nothing found" when the result is partial: the data that could not be read may have matches. */
 export function unreadable() {
-  return notice('Part of the data could not be read', make('p', {}, 'The rest has no match. There may be matches in the missing part.'));
+  return notice(
+    'Part of the data could not be read',
+    make('p', {}, 'The available data has no match. There may be matches in the missing part.'),
+  );
 }
 
 /**
@@ -84,30 +89,26 @@ export function failure(error, again) {
   const text = make('p', { class: 'reason' }, sentence(error.message));
   switch (error.status) {
     case 0:
-      return notice('No connection to the server', make('p', {}, 'What is on the page stays usable.'), button('Try again', again));
+      return notice('No connection to the server', make('p', {}, 'The data already shown remains usable.'), button('Try again', again));
     case 400:
-      return notice('The server does not understand the query', make('p', { class: 'server' }, error.message));
+      return notice('Invalid query', make('p', { class: 'server' }, error.message));
     case 401:
       return notice('Sign in to see this', text, make('a', { class: 'button', href: location.href }, 'Sign in'));
     case 403:
-      return notice('You may not see this', text);
+      return notice('Access denied', text);
     case 404:
-      return notice('There is nothing here', text, button('Try again', again));
+      return notice('Not found', text, button('Try again', again));
     case 422:
     case 503:
-      return notice(
-        error.status === 422 ? 'This needs more memory than a query may take' : 'This took longer than it may',
-        text,
-        smaller(again),
-      );
+      return notice(error.status === 422 ? 'The query exceeded its memory limit' : 'The query timed out', text, smaller(again));
     case 502:
       return notice(
-        'Part of the storage cannot be reached',
+        'Part of the storage is unavailable',
         text,
         make(
           'p',
           { class: 'row' },
-          button('Show what there is', () => {
+          button('Show partial results', () => {
             allowPartial(true);
             again();
           }),
@@ -115,7 +116,7 @@ export function failure(error, again) {
         ),
       );
     default:
-      return notice(`The server answered with an error (${error.status})`, text, button('Try again', again));
+      return notice(`The server returned an error (${error.status})`, text, button('Try again', again));
   }
 }
 
@@ -124,7 +125,7 @@ function smaller(again) {
   return make(
     'p',
     { class: 'row' },
-    button('Half the time range', () => {
+    button('Halve the time range', () => {
       const now = range();
       change({ range: null, from: iso(now.from + (now.to - now.from) / 2n), to: iso(now.to) });
     }),

@@ -82,13 +82,13 @@ export class Part {
         make(
           'p',
           { class: 'note' },
-          `Reading for ${Math.round(passed / 1000)} s${limit ? ` of at most ${limit}` : ''}. `,
+          `Running for ${Math.round(passed / 1000)} s${limit ? ` of at most ${limit}` : ''}. `,
           button(
             'Cancel',
             () => {
               asked.abort();
               this.#rest();
-              fill(this.#note, make('p', { class: 'note' }, 'Cancelled: this is not up to date.'));
+              fill(this.#note, make('p', { class: 'note' }, 'Cancelled: these results are out of date.'));
             },
             'act',
           ),
@@ -125,7 +125,7 @@ export class Part {
       clearInterval(tick);
       again();
     }, 1000);
-    const say = () => fill(this.#note, make('p', { class: 'note' }, `The server is busy. Trying again in ${left} s.`));
+    const say = () => fill(this.#note, make('p', { class: 'note' }, `The server is busy. Retrying in ${left} s.`));
     say();
     asked.signal.addEventListener('abort', () => clearInterval(tick));
   }

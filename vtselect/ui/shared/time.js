@@ -40,8 +40,8 @@ export function misread(now = pinned) {
   const isRead = (/** @type {string} */ name) => (name === 'range' ? readDuration(get(name)) > 0 : addressed(get(name), now) !== null);
   const ends = get('from') || get('to') ? ['from', 'to'] : ['range'];
   const wrong = ends.find((name) => get(name) && !isRead(name));
-  if (wrong) return `“${wrong}=${get(wrong)}” in the address is no time.`;
-  return ends.length > 1 && range(now).last ? 'The address needs a “from” that is before its “to”.' : '';
+  if (wrong) return `“${wrong}=${get(wrong)}” in the URL is not a valid time.`;
+  return ends.length > 1 && range(now).last ? 'In the URL, “from” must be before “to”.' : '';
 }
 
 /** A moment as a link has it. The + of a zone stands for a space there, unless it is escaped. @param {string} text @param {number} [now] */
@@ -118,12 +118,12 @@ const untilNow = (text) => text.trim().replace(/^since\s+(.+)$|^(now\s*-\s*[\w.]
 /** What is wrong with a range as it is typed; '' where nothing is. @param {string} text @param {number} [now] */
 export function mistake(text, now = Date.now()) {
   const read = readRange(text, now);
-  if (read) return 'from' in read && (moment(read.from) ?? 0n) > fromMs(now) ? 'This time has not come yet.' : '';
+  if (read) return 'from' in read && (moment(read.from) ?? 0n) > fromMs(now) ? 'This time is in the future.' : '';
   const ends = untilNow(text).split(UNTIL);
-  if (/^[\d.]+$/.test(text.trim())) return 'A length needs a unit, such as 30m, 2h or 7d.';
+  if (/^[\d.]+$/.test(text.trim())) return 'A duration needs a unit, such as 30m, 2h or 7d.';
   const wrong = ends.find((end) => moment(end, now) === null);
-  if (wrong !== undefined) return wrong ? `“${wrong}” is no time.` : 'A time is missing.';
-  return ends.length > 2 ? 'A range has two times.' : 'The end has to be after the begin.';
+  if (wrong !== undefined) return wrong ? `“${wrong}” is not a valid time.` : 'A time is missing.';
+  return ends.length > 2 ? 'A range needs a start and an end.' : 'The end must be after the start.';
 }
 
 /** A time of the day before, which has 23 or 25 hours where clocks are changed. @param {number} now Milliseconds, as the answer */

@@ -70,18 +70,18 @@ function draw(body, status, days, coming) {
       'div',
       { class: 'line head' },
       make('h1', {}, 'Status'),
-      make('span', { class: 'second' }, `vt ${status.version}, read at ${when(fromMs(Date.now()))}`),
+      make('span', { class: 'second' }, `vt ${status.version}, updated at ${when(fromMs(Date.now()))}`),
     ),
     warnings([...status.warnings, ...ofDays]),
     make(
       'dl',
       { class: 'figures' },
       figure(
-        'Coming in',
+        'Ingestion',
         typeof coming === 'number'
           ? [rate(coming), small(' spans per second')]
-          : small(coming === null ? 'not known while nodes fetch spans' : 'is being measured …'),
-        status.spans_taken === null ? '' : `${count(status.spans_taken)} since the start`,
+          : small(coming === null ? 'unknown while nodes catch up' : 'measuring …'),
+        status.spans_taken === null ? '' : `${count(status.spans_taken)} since startup`,
       ),
       figure(
         'Rejected',
@@ -91,10 +91,10 @@ function draw(body, status, days, coming) {
       figure(
         'Queries',
         [count(status.queries_running), small(' running')],
-        `${count(status.queries_refused)} refused, ${count(status.queries_slow)} slow since the start`,
+        `${count(status.queries_refused)} rejected, ${count(status.queries_slow)} slow since startup`,
       ),
       figure(
-        'Kept for',
+        'Retention',
         status.retention_days === null ? 'ever' : [digits(status.retention_days).replace(/\.0+$|(?<=\.\d)0$/, ''), small(' days')],
         times(status.times),
       ),
@@ -108,34 +108,34 @@ function draw(body, status, days, coming) {
 
 /** @param {Status['times']} times */
 function times({ earliest, latest, error }) {
-  if (error !== null) return `first and last span cannot be read: ${error}`;
+  if (error !== null) return `cannot read the oldest and newest span: ${error}`;
   if (earliest === null || latest === null) return 'nothing is stored yet';
-  return `first span ${when(BigInt(earliest))}, last ${when(BigInt(latest))} ${zone(BigInt(latest))}`;
+  return `oldest span ${when(BigInt(earliest))}, newest ${when(BigInt(latest))} ${zone(BigInt(latest))}`;
 }
 
 /** @param {NonNullable<Status['bin']>} bin @param {boolean} isCluster */
 function bin({ first_day: first, last_day: last, spans, bytes: size, until }, isCluster) {
-  const much = `${counted(spans, 'span')}${isCluster ? ' with their copies' : ''}${size ? `, ${bytes(size)}` : ''}`;
+  const much = `${counted(spans, 'span')}${isCluster ? ' including replicas' : ''}${size ? `, ${bytes(size)}` : ''}`;
   const end = `${when(BigInt(until))} ${zone(BigInt(until))}`;
   return figure(
-    'In the bin',
+    'In the trash',
     first === last ? first : `${first} to ${last}`,
-    `${much}: out of sight, and deleted from ${end} on. "vtctl settings" shows how to bring them back`,
+    `${much}: hidden from queries, and deleted after ${end}. "vtctl settings" shows how to restore them`,
   );
 }
 
 /** @param {Overview} days */
 function keptAs({ days, kinds, total, currency }) {
   const each = kinds.map((kind) => `${count(kind.days)} ${KINDS[kind.kept].toLowerCase()}`);
-  const cost = total.monthly_cost === null ? '' : ` for ${money(total.monthly_cost)} ${currency} a month`;
+  const cost = total.monthly_cost === null ? '' : ` for ${money(total.monthly_cost)} ${currency} per month`;
   const all = make('a', { href: link('retention') }, counted(days.length, 'day'));
   return figure('Stored', [all, small(` in ${decimalSize(total.disk_bytes + total.bucket_bytes)}${cost}`)], each.join(', '));
 }
 
 /** Of a cluster. @param {Status} status */
 function copies({ copies_to_make: missing, copies_to_move: misplaced }) {
-  const left = [missing && `${count(missing)} to make`, misplaced && `${count(misplaced)} to move`];
-  return figure('Copies of spans', missing ? 'some are missing' : 'all there', left.filter(Boolean).join(', '));
+  const left = [missing && `${count(missing)} to create`, misplaced && `${count(misplaced)} to move`];
+  return figure('Replicas', missing ? 'some missing' : 'complete', left.filter(Boolean).join(', '));
 }
 
 /** @param {string} text */
@@ -148,7 +148,7 @@ function figure(name, value, more) {
 
 /** @param {Status['warnings']} warnings */
 function warnings(warnings) {
-  if (warnings.length === 0) return make('p', { class: 'well' }, icon('check'), 'All is well.');
+  if (warnings.length === 0) return make('p', { class: 'well' }, icon('check'), 'No problems detected.');
   return make(
     'ul',
     { class: 'warnings' },
@@ -161,7 +161,7 @@ function warnings(warnings) {
           { class: 'warning' },
           text.replace(/^[a-z]+ /, (word) => word.charAt(0).toUpperCase() + word.slice(1)),
         ),
-        make('span', { class: 'second' }, ` What to do: ${runbook} in docs/runbooks.md`),
+        make('span', { class: 'second' }, ` Runbook: ${runbook} in docs/runbooks.md`),
       ),
     ),
   );
@@ -174,13 +174,13 @@ function nodes(list) {
     single ? 'Store' : 'Node',
     'State',
     'Spans',
-    'Days',
+    'Partitions',
     'Data',
     'Disk used',
     '',
     'Free',
     'Full in',
-    ...(single ? [] : ['Release']),
+    ...(single ? [] : ['Version']),
   ];
   return table(
     'nodes',
@@ -213,22 +213,22 @@ function row(node, single) {
           ),
           n(bytes(store.free_bytes)),
           n(
-            full === null ? 'not in sight' : full < 1 ? 'less than a day' : `${digits(full)} days`,
+            full === null ? 'not projected' : full < 1 ? 'less than a day' : `${digits(full)} days`,
             full !== null && full < 7 ? 'warning' : 'second',
           ),
         ]
-      : make('td', { colspan: '7', class: 'second' }, 'It does not tell'),
+      : make('td', { colspan: '7', class: 'second' }, 'No data reported'),
     !single && make('td', { class: 'second' }, node.release ?? ''),
   );
 }
 
 /** @param {StoreNode} node */
 function state(node) {
-  if (!node.is_live) return make('span', { class: 'failed' }, icon('fail'), 'does not answer');
+  if (!node.is_live) return make('span', { class: 'failed' }, icon('fail'), 'not responding');
   const said = [
-    !node.is_in_sync && 'misses spans',
-    node.store?.is_read_only && 'takes no spans',
-    node.store?.damaged && `${counted(node.store.damaged, 'block')} damaged`,
+    !node.is_in_sync && 'out of sync',
+    node.store?.is_read_only && 'read-only',
+    node.store?.damaged && `${counted(node.store.damaged, 'block')} corrupt`,
     node.state !== 'active' && node.state,
   ].filter(Boolean);
   return said.length ? make('span', { class: 'warning' }, said.join(', ')) : 'in sync';

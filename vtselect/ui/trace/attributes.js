@@ -70,8 +70,8 @@ function entry({ key, value, type }, level, where) {
     ' ',
     text,
   );
-  const wide = { type: 'button', class: 'act small', 'aria-label': `All of it: ${key}`, onclick: () => showWide(pair, key, shown, value) };
-  const more = isCut && make('button', wide, 'All of it');
+  const wide = { type: 'button', class: 'act small', 'aria-label': `Show all: ${key}`, onclick: () => showWide(pair, key, shown, value) };
+  const more = isCut && make('button', wide, 'Show all');
   return make('div', { class: 'attribute', 'data-text': `${key} ${value}` }, pair, more, actions);
 }
 
@@ -89,7 +89,7 @@ function actionsOf(key, value, type, level, where) {
   const ofRequests = where.isRequest || level === 'resource_attr:';
   const explore = (/** @type {string} */ q, of = ofRequests ? '' : 'spans') => link('', { q, of, ...around(where.trace) });
   const who = button(
-    'Who else?',
+    'Count matches',
     async () => {
       who.disabled = true;
       try {
@@ -100,7 +100,7 @@ function actionsOf(key, value, type, level, where) {
         const others = found.estimated
           ? `About ${counted(Number(spans), 'span')}`
           : `${counted(Number(spans), 'span')} in ${counted(Number(traces), 'trace')}`;
-        who.replaceWith(make('a', { class: 'act', href: explore(filter, 'spans') }, `${others} in the hour before`));
+        who.replaceWith(make('a', { class: 'act', href: explore(filter, 'spans') }, `${others} in the preceding hour`));
       } catch (error) {
         who.disabled = false;
         who.textContent = error instanceof Error ? error.message : String(error);
@@ -110,9 +110,9 @@ function actionsOf(key, value, type, level, where) {
   );
   return [
     copyIt,
-    make('a', { class: 'act', href: explore(filter) }, 'Keep only'),
-    make('a', { class: 'act', href: explore(`!${filter}`) }, 'Leave out'),
-    level.startsWith('event') ? null : button('In the rows', () => where.column(field), 'act'),
+    make('a', { class: 'act', href: explore(filter) }, 'Include'),
+    make('a', { class: 'act', href: explore(`!${filter}`) }, 'Exclude'),
+    level.startsWith('event') ? null : button('Show in rows', () => where.column(field), 'act'),
     who,
   ];
 }

@@ -16,16 +16,16 @@ const LATE = 1000;
 /** What is said where there is no cause. Nothing is called fine that was not looked at. */
 const NOTHING = {
   asking: 'Comparing …',
-  compared: 'Nothing stands out.',
-  few: 'Nothing failed. There were too few calls in the hour before to say what is usual.',
-  partial: 'Nothing stands out in what could be read.',
-  failed: 'Nothing failed. What is usual could not be read.',
-  file: 'Nothing stands out.',
+  compared: 'No anomalies.',
+  few: 'No errors. The preceding hour has too few calls for a baseline.',
+  partial: 'No anomalies in the data that could be read.',
+  failed: 'No errors. The baseline could not be read.',
+  file: 'No anomalies.',
 };
 
 /** @param {View} view @param {Source} source @param {AbortSignal} signal */
 export function causes(view, source, signal) {
-  const element = make('section', { class: 'answers', 'aria-label': 'Unusual here' });
+  const element = make('section', { class: 'answers', 'aria-label': 'Anomalies' });
   /** Messages of failures by the span's id. @type {Map<string, string>} */
   const messages = new Map();
   /** @type {keyof typeof NOTHING} */
@@ -52,9 +52,9 @@ export function causes(view, source, signal) {
     const against = source.fromFile
       ? 'in this file'
       : state === 'failed' || state === 'few'
-        ? 'in this trace alone'
-        : 'against the hour before';
-    showAnswers(element, { title: 'Unusual here', against, nothing: [NOTHING[state]] }, found);
+        ? 'in this trace only'
+        : 'compared with the preceding hour';
+    showAnswers(element, { title: 'Anomalies', against, nothing: [NOTHING[state]] }, found);
   };
 
   view.watch(['model'], () => {
@@ -87,7 +87,7 @@ function reason(view, { span, reason, usual, group }) {
   const loud = (/** @type {string} */ text) => make('b', { class: reason === 'repeated as usual' ? null : 'warning' }, text);
   if (group) {
     const usually = reason === 'repeated as usual' ? ', as usual' : usual !== null && `, usually ${usualCalls(usual)}`;
-    return [loud(`×${count(group.members.length)}`), `, one after the other, ${duration(group.total)}`, usually];
+    return [loud(`×${count(group.members.length)}`), `, sequential, ${duration(group.total)}`, usually];
   }
   const usually = usual !== null && `, usually ${duration(usual)}`;
   if (reason === 'slow') return [loud(duration(view.model.trace.duration[span] ?? 0)), usually];

@@ -38,8 +38,8 @@ export function completeness(view, how) {
     const arriving = young();
     if (arriving) {
       const more = spans - began;
-      const came = more > 0 ? `; ${counted(more, 'span')} came since you opened it` : '';
-      lines.push(make('p', { class: 'note' }, make('b', {}, 'Still arriving. '), `The trace is read again every 5 s${came}.`));
+      const came = more > 0 ? `; ${counted(more, 'span')} arrived since you opened it` : '';
+      lines.push(make('p', { class: 'note' }, make('b', {}, 'Still arriving. '), `The trace is reloaded every 5 s${came}.`));
       waiting = window.setTimeout(() => void again(), AGAIN);
     }
     if (partial) {
@@ -47,7 +47,7 @@ export function completeness(view, how) {
       lines.push(make('p', { class: 'note warning' }, 'Storage could not be read completely; spans may be missing. ', retry));
     }
     if (lost > 0 && !arriving) {
-      const some = lost === 1 ? '1 span names' : `${count(lost)} spans name`;
+      const some = lost === 1 ? '1 span references' : `${count(lost)} spans reference`;
       lines.push(
         make(
           'p',
@@ -92,10 +92,10 @@ function clocks(view) {
   return make(
     'p',
     { class: 'note' },
-    'Clocks differ, and were corrected: ',
+    'Clock skew was corrected: ',
     moves,
     more > 0 && `; also spans of ${counted(more, 'more service')}`,
-    '. Durations are as they were sent. ',
-    make('button', { type: 'button', class: 'act', 'aria-label': 'Show a span that was moved', onclick: next }, 'Show'),
+    '. Durations are unchanged. ',
+    make('button', { type: 'button', class: 'act', 'aria-label': 'Show an adjusted span', onclick: next }, 'Show'),
   );
 }

@@ -37,10 +37,11 @@ export async function conversation(view, how) {
   const content = () => {
     const { transcript, transcriptError } = view;
     const turn = transcript?.turns[0];
-    if (how.fromFile) return notice('Files are not read as conversations', make('p', {}, 'The server gets none of their attributes.'));
+    if (how.fromFile)
+      return notice('The conversation view is not available for files', make('p', {}, 'Their attributes are not sent to the server.'));
     if (transcriptError && !transcript?.hasMessages) return failure(transcriptError, how.again);
-    if (!transcript?.hasMessages) return make('p', { class: 'second', role: 'status' }, 'Reading …');
-    if (!turn) return notice('No model, tool or agent is in this trace');
+    if (!transcript?.hasMessages) return make('p', { class: 'second', role: 'status' }, 'Loading …');
+    if (!turn) return notice('This trace has no model, tool or agent spans');
     const entries = entryList(byTurn(transcript)[0] ?? [], { currency: transcript.currency, href, signal: how.signal });
     return [transcript.partial && partialNote(), withoutContent(transcript), entries, leftOut(turn)];
   };

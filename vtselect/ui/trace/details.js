@@ -72,15 +72,15 @@ export function details(view, how) {
         return found.find((one) => one.start === start) ?? found[0];
       },
       (full, body) => {
-        if (!full) return fill(body, make('p', { class: 'second' }, 'This span is not stored any more.'));
+        if (!full) return fill(body, make('p', { class: 'second' }, 'This span is no longer stored.'));
         fill(body, spanParts(view, trace, span, full, how));
         element.scrollTop = 0;
       },
     );
     const found = await asked;
     if (key !== shown) return;
-    if (found) stands = [duration(found.median), found.isSlower ? 'Slower than' : 'Faster than', `${found.than} of its kind`];
-    else stands = [found === null ? 'too few calls to say' : 'could not be read'];
+    if (found) stands = [duration(found.median), found.isSlower ? 'Slower than' : 'Faster than', `${found.than} of similar spans`];
+    else stands = [found === null ? 'too few calls for a baseline' : 'could not be read'];
     draw();
   };
   const isShut = () => element.classList.contains('shut');
@@ -108,13 +108,13 @@ function spanFacts(view, span, stands) {
     make('p', { class: `cut ${view.model.colour(span)}` }, make('span', { class: 'mark' }), serviceOf(trace, span)),
     make('h1', {}, nameOf(trace, span)),
     pairs([
-      ['Took', make('b', { class: slow ? 'warning' : null }, duration(took))],
-      stands !== null && ['Usually', stands[0]],
+      ['Duration', make('b', { class: slow ? 'warning' : null }, duration(took))],
+      stands !== null && ['Baseline', stands[0]],
       stands !== null && stands[1] !== undefined && [stands[1], stands[2]],
       ...waitFacts(view, span),
-      ['Self time', own >= took ? `${duration(own)}, all of it` : `${duration(own)}, ${share(own / took)}`],
-      waited > 0 && ['Critical path', `${duration(waited)} of it`],
-      ['Begins', (trace.start[span] ?? 0) > 0 ? `after ${duration(trace.start[span] ?? 0)}` : 'with the trace'],
+      ['Self time', own >= took ? `${duration(own)}, 100 %` : `${duration(own)}, ${share(own / took)}`],
+      waited > 0 && ['Critical path', `${duration(waited)}`],
+      ['Start', (trace.start[span] ?? 0) > 0 ? `after ${duration(trace.start[span] ?? 0)}` : 'at trace start'],
       [
         'Kind, status',
         [
@@ -130,7 +130,7 @@ function spanFacts(view, span, stands) {
       { class: 'row span-actions' },
       (view.model.tree.below[span] ?? 0) > 0 &&
         button(view.subtree === span ? 'Whole tree' : 'Only this subtree', () => view.alone(view.subtree === span ? -1 : span), 'act'),
-      button('Zoom to it', () => view.zoom(trace.start[span] ?? 0, endOf(trace, span)), 'act'),
+      button('Zoom to span', () => view.zoom(trace.start[span] ?? 0, endOf(trace, span)), 'act'),
       trace.services.length > 1 && button(`Hide ${serviceOf(trace, span)}`, () => view.hide(trace.service[span] ?? 0), 'act'),
     ),
   ];
@@ -139,10 +139,10 @@ function spanFacts(view, span, stands) {
 /** What is odd about when a span ran. @param {Trace} trace @param {number} span */
 function timeRemark(trace, span) {
   const [moved, parent] = [trace.moved[span] ?? 0, trace.parent[span] ?? -1];
-  if (moved !== 0) return `Shown ${duration(Math.abs(moved))} ${moved > 0 ? 'later' : 'earlier'} than it says: clocks differ.`;
+  if (moved !== 0) return `Shown ${duration(Math.abs(moved))} ${moved > 0 ? 'later' : 'earlier'} than reported, to correct clock skew.`;
   if (parent < 0 || trace.of[parent] !== trace.of[span] || KINDS[trace.kind[span] ?? 0] === 'consumer') return '';
-  if ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0)) return 'It begins before its parent.';
-  return endOf(trace, span) > endOf(trace, parent) ? 'It ends after its parent.' : '';
+  if ((trace.start[span] ?? 0) < (trace.start[parent] ?? 0)) return 'This span starts before its parent.';
+  return endOf(trace, span) > endOf(trace, parent) ? 'This span ends after its parent.' : '';
 }
 
 /** @param {View} view @param {number} span @returns {[string, import('../shared/dom.js').Child][]} */
@@ -152,12 +152,12 @@ function waitFacts(view, span) {
   const isCause = view.causes.some((cause) => cause.span === span && cause.reason === 'waited');
   /** @type {ReturnType<typeof waitFacts>} */
   const facts = [
-    [wait.sent ? 'Its message waited' : 'Waited in a queue', make('b', { class: isCause ? 'warning' : null }, duration(wait.waited))],
+    [wait.sent ? 'Message queue wait' : 'Queue wait', make('b', { class: isCause ? 'warning' : null }, duration(wait.waited))],
   ];
-  if (wait.usual !== null) facts.push(['Usual wait', duration(wait.usual)]);
+  if (wait.usual !== null) facts.push(['Baseline wait', duration(wait.usual)]);
   if (wait.other) {
     const href = link(`trace/${wait.other.trace_id}`, { span: wait.other.span_id });
-    facts.push([wait.sent ? 'Taken by' : 'Sent by', make('a', { class: 'act', href }, wait.sent ? wait.service : 'a linked span')]);
+    facts.push([wait.sent ? 'Consumed by' : 'Produced by', make('a', { class: 'act', href }, wait.sent ? wait.service : 'a linked span')]);
   }
   return facts;
 }
@@ -179,16 +179,16 @@ function groupFacts(view, group) {
         'Calls',
         [
           make('b', { class: cause?.reason === 'repeated' ? 'warning' : null }, count(group.members.length)),
-          group.in_turn ? ', one after the other' : ', side by side',
+          group.in_turn ? ', sequential' : ', concurrent',
         ],
       ],
-      usual !== null && ['Usually', usualCalls(usual)],
-      ['Together', duration(group.total)],
+      usual !== null && ['Baseline', usualCalls(usual)],
+      ['Total', duration(group.total)],
       ['Longest', go(group.longest)],
       ['Shortest', go(group.shortest)],
       group.failed > 0 && ['Failed', make('b', { class: 'failed' }, count(group.failed))],
     ]),
-    make('p', { class: 'second small' }, 'Below: the first of them.'),
+    make('p', { class: 'second small' }, 'The first call is shown below.'),
   ];
 }
 
@@ -238,7 +238,7 @@ function spanParts(view, trace, span, full, how) {
     total >= NARROW_FROM && narrow(() => lists),
     ...lists,
     full.state && [make('h3', {}, 'Trace state'), make('code', { class: 'long' }, full.state)],
-    full.dropped.length > 0 && make('p', { class: 'warning small' }, `Cut off by the sender: ${full.dropped.join(', ')}.`),
+    full.dropped.length > 0 && make('p', { class: 'warning small' }, `Dropped by the sender: ${full.dropped.join(', ')}.`),
   ].flat();
 }
 
@@ -274,8 +274,8 @@ function narrow(lists) {
     icon('search'),
     make('input', {
       type: 'text',
-      'aria-label': 'Narrow the attributes',
-      placeholder: 'Narrow',
+      'aria-label': 'Filter attributes',
+      placeholder: 'Filter',
       autocomplete: 'off',
       spellcheck: 'false',
       oninput: (/** @type {Event} */ event) => {

@@ -53,11 +53,11 @@ export function events(view, how) {
         make(
           'p',
           { class: 'note' },
-          cut ? `${counted(list.length, 'event')} of the first ${count(MOST)} spans that have some` : counted(list.length, 'event'),
+          cut ? `${counted(list.length, 'event')} from the first ${count(MOST)} spans that have events` : counted(list.length, 'event'),
         ),
         table(
           null,
-          [['After', 'n'], 'Event', 'Span', 'Attributes'],
+          [['Offset', 'n'], 'Event', 'Span', 'Attributes'],
           list.map((event) => line(view, event, places.get(event.span) ?? -1)),
         ),
       );

@@ -61,7 +61,7 @@ export function finder(view, how) {
     const isFailed = /^(errors?|failed|failures?)$/i.test(typed);
     if (found.length > 0 || !(isFailed || isFilter(typed) || compared(typed))) view.found(typed, found);
     else if (how.fromFile) {
-      problem = 'Filters need the server';
+      problem = 'Filters are not available for files';
       view.found('', new Int32Array(0));
     } else waiting = window.setTimeout(() => void ask(isFailed ? 'status_code:=error' : typed), wait);
   };
@@ -109,7 +109,7 @@ export function finder(view, how) {
     const total = view.matches.length;
     said.textContent =
       problem ||
-      (!input.value.trim() ? '' : total === 0 ? 'nothing found' : at < 0 ? `${count(total)} found` : `${count(at + 1)} of ${count(total)}`);
+      (!input.value.trim() ? '' : total === 0 ? 'no matches' : at < 0 ? `${count(total)} found` : `${count(at + 1)} of ${count(total)}`);
     said.title = problem;
     element.classList.toggle('wrong', problem !== '');
     for (const button of steps) button.hidden = total === 0;

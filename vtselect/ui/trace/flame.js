@@ -32,7 +32,7 @@ export class Flame {
         class: 'flame',
         tabindex: '0',
         role: 'group',
-        'aria-label': 'Flame: arrows go through the spans',
+        'aria-label': 'Flame graph: use the arrow keys to move between spans',
         onclick: (/** @type {MouseEvent} */ event) => this.#click(event),
         onpointermove: (/** @type {PointerEvent} */ event) => this.#point(event),
       },

@@ -31,7 +31,7 @@ export function head(view, how) {
   const draw = () => {
     const { trace, root: span, failed, spans } = view.model;
     const [service, name] = [serviceOf(trace, span), nameOf(trace, span)];
-    document.title = `${name}, ${service} · Traces`;
+    document.title = `${name}, ${service} · vt`;
     const services = new Set(trace.service.subarray(0, spans)).size;
     fill(
       element,
@@ -73,7 +73,7 @@ export function head(view, how) {
     if (how.fromFile || asked === key) return;
     asked = key;
     standing(trace, span, how.signal).then(
-      (found) => fill(stands, found && `${found.isSlower ? 'slower' : 'faster'} than ${found.than}`),
+      (found) => fill(stands, found && `${found.isSlower ? 'slower' : 'faster'} than ${found.than} of similar spans`),
       () => {},
     );
   };
@@ -99,8 +99,13 @@ export function head(view, how) {
 /** @param {View} view */
 function actions(view) {
   const { traceId } = view.model.trace;
-  const compare = make('button', { type: 'button', class: 'act', 'aria-label': 'Compare with another trace' }, 'another', icon('down'));
-  const usual = make('a', { class: 'button', href: link('compare', { a: traceId, b: 'usual' }) }, 'Compare with usual');
+  const compare = make(
+    'button',
+    { type: 'button', class: 'act', 'aria-label': 'Compare with another trace' },
+    'another trace',
+    icon('down'),
+  );
+  const usual = make('a', { class: 'button', href: link('compare', { a: traceId, b: 'usual' }) }, 'Compare with baseline');
   popup(
     compare,
     (close) => [
@@ -112,7 +117,7 @@ function actions(view) {
             event.preventDefault();
             const typed = new FormData(/** @type {HTMLFormElement} */ (event.target)).get('other');
             const other = /[0-9a-f]{32}|[0-9a-f]{16}/i.exec(String(typed).replaceAll('-', ''))?.[0];
-            if (!other) return say('A trace id has 32 hexadecimal digits');
+            if (!other) return say('A trace ID has 32 hexadecimal digits');
             close();
             go(link('compare', { a: traceId, b: other.toLowerCase() }));
           },
@@ -120,14 +125,14 @@ function actions(view) {
         make(
           'span',
           { class: 'field' },
-          make('input', { name: 'other', 'aria-label': 'Id of another trace', placeholder: 'Id of another trace' }),
+          make('input', { name: 'other', 'aria-label': 'ID of another trace', placeholder: 'ID of another trace' }),
         ),
         make('button', { class: 'button' }, 'Compare'),
       ),
     ],
     'Compare with another trace',
   );
-  const copies = [button('Copy link', () => void copyLink(), 'act'), button('Copy id', () => void copy(traceId, 'the trace id'), 'act')];
+  const copies = [button('Copy link', () => void copyLink(), 'act'), button('Copy ID', () => void copy(traceId, 'the trace ID'), 'act')];
   const erase = eraseButton(() => ({ trace: traceId }), 'act');
   return make('span', { class: 'row trace-actions' }, usual, compare, json(traceId), copies, erase);
 }

@@ -43,9 +43,9 @@ export class Linked {
   /** @param {string} traceId @param {string} below The id of the span that it belongs to */
   async lay(traceId, below) {
     if (this.has(traceId)) return;
-    if (this.#laid.length >= MOST_LINKED) return say(`A timeline has room for ${MOST_LINKED} linked traces`);
+    if (this.#laid.length >= MOST_LINKED) return say(`A timeline can show at most ${MOST_LINKED} linked traces`);
     const found = await this.#read(traceId, below);
-    if (!found) return say('The linked trace is not stored');
+    if (!found) return say('Linked trace not found');
     this.#add([found]);
   }
 

@@ -99,7 +99,7 @@ function entry(view, one, linked) {
   const title = make(
     'span',
     { class: 'cut' },
-    make('span', { class: 'second' }, one.to ? 'leads to ' : 'named by '),
+    make('span', { class: 'second' }, one.to ? 'links to ' : 'linked from '),
     one.names.length > 0 ? beside(...one.names) : `trace ${one.traceId.slice(0, 8)}…`,
   );
   const here = view.model.trace.traces[0]?.traceId === one.traceId;
@@ -110,7 +110,7 @@ function entry(view, one, linked) {
       title,
       button('Select', () => view.select(view.model.trace.id.indexOf(one.spanId)), 'act'),
     );
-  const action = () => (linked.has(one.traceId) ? 'Take out' : 'Show below');
+  const action = () => (linked.has(one.traceId) ? 'Remove' : 'Show below');
   const lay = button(
     action(),
     async () => {

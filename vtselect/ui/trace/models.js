@@ -58,7 +58,7 @@ export function modelSums(view, source) {
     // An attribute that somebody chose for the rows comes first.
     view.remarks = source.attribute ? new Map() : remarksOf(view.model, transcript);
     const whole = (/** @type {string} */ id) =>
-      make('a', { class: 'act cut', href: link('conversation', { id, turn: turn.traceId }) }, 'All of conversation ', make('bdi', {}, id));
+      make('a', { class: 'act cut', href: link('conversation', { id, turn: turn.traceId }) }, 'Full conversation ', make('bdi', {}, id));
     fill(element, sums(transcript), turn.conversations.map(whole));
   });
   return element;

@@ -53,7 +53,7 @@ function attributes(list) {
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
 }
 
-const TYPES = { stringValue: 'text', intValue: 'whole number', doubleValue: 'number', boolValue: 'yes or no', bytesValue: 'bytes' };
+const TYPES = { stringValue: 'text', intValue: 'integer', doubleValue: 'number', boolValue: 'boolean', bytesValue: 'bytes' };
 
 /** @param {any} value */
 function read(value) {

@@ -56,7 +56,7 @@ function openTrace(root, page) {
   const source =
     page.rest === 'file' ? fileSource() : serverSource(page.rest.toLowerCase().replaceAll('-', ''), get('columns') || setting('attribute'));
   if (!source) {
-    fill(root, notice('The file is not here any more', make('p', {}, 'Files are not stored. Drop it on this page again.')));
+    fill(root, notice('The file is no longer loaded', make('p', {}, 'Files are not stored. Drop it on this page again.')));
     return;
   }
   const element = make('div', { class: 'trace-page' });
@@ -64,7 +64,7 @@ function openTrace(root, page) {
   if (page.rest !== 'file' && !TRACE_ID.test(page.rest)) {
     fill(
       element,
-      notice('This is no trace id', make('p', { class: 'server' }, page.rest), make('p', {}, 'A trace id has 32 hexadecimal digits.')),
+      notice('Invalid trace ID', make('p', { class: 'server' }, page.rest), make('p', {}, 'A trace ID has 32 hexadecimal digits.')),
     );
     return;
   }
@@ -199,12 +199,12 @@ async function unknown(body, id, again) {
     'p',
     {},
     kept ? `All spans of the last ${duration(kept)} were searched. ` : 'All stored spans were searched. ',
-    'It may still be arriving, was not sampled, or belongs to another tenant.',
+    'The trace may still be arriving, may not have been sampled, or may belong to another tenant.',
   );
   fill(
     body,
     notice(
-      'This trace is not stored',
+      'Trace not found',
       make('p', { class: 'server' }, id),
       reasons,
       make('p', { class: 'row' }, button('Try again', again), make('a', { class: 'button', href: link('') }, 'Explore')),
@@ -212,5 +212,5 @@ async function unknown(body, id, again) {
   );
   // The notice stands without it.
   const thinning = (await json('ui/missing', { trace_id: id }).catch(() => null))?.value.thinning;
-  if (thinning) reasons.after(make('p', {}, `And ${thinning}.`));
+  if (thinning) reasons.after(make('p', {}, `Also, ${thinning}.`));
 }

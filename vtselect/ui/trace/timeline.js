@@ -44,7 +44,7 @@ export class Timeline {
       'div',
       { class: 'span-head', role: 'row', 'aria-rowindex': '1' },
       make('span', { class: 'span-tree', role: 'columnheader' }, 'Span'),
-      make('span', { class: 'span-took', role: 'columnheader' }, 'Took'),
+      make('span', { class: 'span-took', role: 'columnheader' }, 'Duration'),
       this.axis,
       divider,
     );

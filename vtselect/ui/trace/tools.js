@@ -9,7 +9,7 @@ import { fill, icon, make } from '../shared/dom.js';
 const VIEWS = /** @type {const} */ ([
   ['timeline', 'Timeline'],
   ['conversation', 'Conversation'],
-  ['flame', 'Flame'],
+  ['flame', 'Flame graph'],
   ['operations', 'Operations'],
   ['events', 'Events'],
 ]);
@@ -41,16 +41,16 @@ export function onlyButtons(view) {
   view.watch(['rows', 'matches', 'model', 'zoom'], () => {
     fill(
       only,
-      make('span', { class: 'second' }, 'Only'),
+      make('span', { class: 'second' }, 'Show only:'),
       toggle('matches', 'matches', view.matches.length > 0),
       toggle('failed', 'failed', view.model.failed > 0),
       toggle('critical', 'critical path', true),
-      make('i', { class: 'sample', title: 'The line below a bar: the trace waited for this' }),
+      make('i', { class: 'sample', title: 'The line below a bar marks the critical path' }),
     );
     fill(
       back,
       view.zoomed && show('Whole trace', () => view.zoom(0, view.model.length)),
-      !view.atHome && view.model.home < view.model.length && show('The request', () => view.zoom(0, view.model.home)),
+      !view.atHome && view.model.home < view.model.length && show('Zoom to request', () => view.zoom(0, view.model.home)),
       view.subtree >= 0 && show('Whole tree', () => view.alone(-1)),
       view.model.trace.services.flatMap((service, code) => (view.hidden[code] ? [show(`Show ${service}`, () => view.hide(code))] : [])),
     );
@@ -61,7 +61,7 @@ export function onlyButtons(view) {
 /** The attribute that was chosen for the rows, and a way back. @param {View} view @param {{ attribute: string }} source @param {(name: string) => void} choose */
 export function shownAttribute(view, source, choose) {
   const element = make('span', { class: 'only-some' });
-  const reset = { type: 'button', class: 'act', title: 'Show what tells most again', onclick: () => choose('') };
+  const reset = { type: 'button', class: 'act', title: 'Reset to the default view', onclick: () => choose('') };
   view.watch(['model'], () =>
     fill(
       element,
@@ -74,7 +74,7 @@ export function shownAttribute(view, source, choose) {
 /** Links to the views. `mark` follows the address. @param {View} view */
 export function tabs(view) {
   const links = VIEWS.map(([name, title]) => make('a', { 'data-view': name }, title));
-  const element = make('nav', { class: 'tabs', 'aria-label': 'Views of the trace' }, links);
+  const element = make('nav', { class: 'tabs', 'aria-label': 'Trace views' }, links);
   const mark = () => {
     for (const tab of links) {
       const name = tab.dataset['view'] ?? '';

@@ -23,7 +23,7 @@ export function showWide(near, key, shown, value) {
       button('Copy', () => void copy(value, 'the value'), 'act push'),
       make('button', { type: 'button', class: 'quiet', 'aria-label': 'Close', onclick: () => dialog.close() }, icon('close')),
     ),
-    make('pre', { class: 'mono', tabindex: '0', role: 'region', 'aria-label': 'The whole value', autofocus: true }, shown),
+    make('pre', { class: 'mono', tabindex: '0', role: 'region', 'aria-label': 'Full value', autofocus: true }, shown),
   );
   near.closest('.trace-page')?.append(dialog);
   dialog.showModal();

@@ -83,7 +83,7 @@ function tabs(asked) {
 /** @param {Question} asked */
 function attributeField(asked) {
   const value = TABS.some(([by]) => by === asked.by) ? '' : asked.by;
-  const input = make('input', { 'aria-label': 'By the values of an attribute', placeholder: 'By an attribute, such as team', value });
+  const input = make('input', { 'aria-label': 'Group by attribute value', placeholder: 'By an attribute, such as team', value });
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     const name = input.value.trim();
@@ -104,7 +104,7 @@ function chip(condition, { where }) {
       'span',
       {},
       make('span', { class: 'second' }, name === 'key' ? 'attribute' : name),
-      make('b', { class: 'cut' }, rest.join('=') || 'without a value'),
+      make('b', { class: 'cut' }, rest.join('=') || 'no value'),
     ),
     make('a', { href, 'aria-label': `Remove ${condition}` }, icon('close')),
   );
@@ -116,12 +116,12 @@ function answer(report, overTime, asked) {
   const coloured = report.rows.filter(({ bytes }) => bytes > 0).slice(0, COLOURED);
   const colours = new Map(coloured.map((row, at) => [idOf(row), `s${asked.by === 'service' ? place(row.value) : at}`]));
   const ofDisk = disk && [
-    make('h2', { class: 'usage-title' }, 'All that is on the disks'),
+    make('h2', { class: 'usage-title' }, 'Total disk usage'),
     make('div', { class: 'scroll' }, diskTable(disk, price)),
   ];
   if (total.bytes === 0 && !total.spans) {
-    const why = 'New spans have bytes here once they are written as a block, which takes some minutes.';
-    return [notice('Nothing of this is stored', make('p', {}, why)), ...(ofDisk ?? [])];
+    const why = 'The size of new spans appears here once they are written to a block, which takes a few minutes.';
+    return [notice('No matching data is stored', make('p', {}, why)), ...(ofDisk ?? [])];
   }
   return [
     summary(report),
@@ -140,18 +140,18 @@ function summary({ total, price }) {
     { class: 'usage-sum' },
     make('b', {}, size(total.bytes)),
     total.spans !== null && make('span', {}, counted(total.spans, 'span')),
-    price && total.monthly_cost !== null && make('span', {}, `${money(total.monthly_cost)} ${price.currency} a month`),
-    inLog > 0 && make('span', { class: 'second' }, `${counted(inLog, 'span')} only in the log, without bytes here so far`),
+    price && total.monthly_cost !== null && make('span', {}, `${money(total.monthly_cost)} ${price.currency} per month`),
+    inLog > 0 && make('span', { class: 'second' }, `${counted(inLog, 'span')} only in the WAL, not yet counted in bytes`),
   );
 }
 
 /** @param {Report} report */
 function footnote({ by, total, price }) {
-  const cpu = by !== 'tenant' && 'The CPU time of a query belongs to the value that its filter names, if it names one.';
+  const cpu = by !== 'tenant' && 'The CPU time of a query is attributed to the value in its filter, if there is one.';
   return [
-    'In a cluster, the bytes of every copy count.',
+    'In a cluster, sizes include all replicas.',
     total.spans !== null && cpu,
-    price && `A gigabyte costs ${price.gigabyte_month} ${price.currency} a month.`,
+    price && `A gigabyte costs ${price.gigabyte_month} ${price.currency} per month.`,
   ]
     .filter(Boolean)
     .join(' ');

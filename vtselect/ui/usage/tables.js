@@ -37,7 +37,7 @@ export function usageTable({ rows, others, total, price }, asked, colours) {
   const ofSpans = [
     ['Spans', 'n'],
     ['Per span', 'n wide'],
-    ['Queries’ CPU', 'n wide'],
+    ['Query CPU', 'n wide'],
   ];
   return table(
     'usage-table',
@@ -59,7 +59,7 @@ export function diskTable(disk, price) {
     return make('tr', {}, cell, sized(part, disk.bytes, largest));
   });
   const total = make('tr', {}, make('td', { class: 'name' }, make('b', {}, 'Total')), sized(disk, disk.bytes, 0));
-  return table('usage-table', ['Part', ...sizeColumns(price)], [...rows, total]);
+  return table('usage-table', ['Component', ...sizeColumns(price)], [...rows, total]);
 }
 
 /** @param {Report['price']} price @returns {Column[]} */
@@ -67,7 +67,7 @@ const sizeColumns = (price) => [
   make('th', { class: 'bar-cell wide' }, make('span', { class: 'unseen' }, 'Compared with the largest')),
   ['Share', 'n'],
   ['Stored', 'n'],
-  ...(price ? [[`${price.currency} a month`, 'n']] : []),
+  ...(price ? [[`${price.currency} per month`, 'n']] : []),
 ];
 
 /** @param {{ bytes: number, monthly_cost: number | null }} of @param {number} all @param {number} largest 0 for a row without a bar */
@@ -83,7 +83,7 @@ function sized({ bytes, monthly_cost }, all, largest) {
 
 /** @param {Row} row @param {Question} asked @param {Map<string, string>} colours */
 function named(row, asked, colours) {
-  if (!row.value && row.spans === 0) return make('span', { class: 'second' }, 'Queries that name none of these');
+  if (!row.value && row.spans === 0) return make('span', { class: 'second' }, 'Unattributed queries');
   const hint = row.name ? row.value : row.level && row.level !== 'span' && `of ${row.level}s`;
   const href = further(row, asked);
   return make(

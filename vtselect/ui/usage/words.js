@@ -19,17 +19,17 @@ export function money(amount) {
 export const idOf = (row) => `${row.level ?? ''}\n${row.value}`;
 
 /** @param {import('./types.js').Row} row */
-export const nameOf = (row) => row.name || row.value || 'without a value';
+export const nameOf = (row) => row.name || row.value || 'no value';
 
 export const DISK_PARTS = /** @type {Record<string, [string, string]>} */ ({
   spans: ['Spans', 'of all tenants'],
-  index: ['Index', 'finds traces by their ids; it counts for the tenants above'],
-  bin: ['Bin', 'days that are out of sight and not deleted yet'],
-  log: ['Log', 'the newest spans, until they are written as blocks'],
-  replaced: ['Replaced', 'merged blocks until their files are rewritten'],
-  hints: ['Hints', 'writes kept for storage nodes that are away'],
-  snapshots: ['Snapshots', 'files that only snapshots still have'],
-  reserve: ['Reserve', 'space kept for a full disk'],
-  consensus: ['Consensus', 'what storage nodes agree on'],
+  index: ['Index', 'trace ID index; included in the tenants above'],
+  bin: ['Trash', 'partitions that are hidden from queries and not yet deleted'],
+  log: ['WAL', 'the newest spans, until they are written to blocks'],
+  replaced: ['Replaced', 'merged blocks, until their files are compacted'],
+  hints: ['Hints', 'writes kept for storage nodes that are down'],
+  snapshots: ['Snapshots', 'files referenced only by snapshots'],
+  reserve: ['Reserve', 'space kept for when the disk is full'],
+  consensus: ['Raft', 'cluster metadata'],
   other: ['Other', 'small records, and files that are being written or deleted'],
 });
