@@ -215,7 +215,9 @@ test('a view whose files do not come says so', async () => {
 
 test('a map that cannot be read does not say that nobody calls', async () => {
   const page = await browser.page('live', { mayFail: true });
-  await page.route('**/logsql/calls', (route) => route.fulfill({ status: 403, contentType: 'text/plain', body: 'no permission to select' }));
+  await page.route('**/logsql/calls', (route) =>
+    route.fulfill({ status: 403, contentType: 'text/plain', body: 'no permission to select' }),
+  );
   await page.getByRole('link', { name: 'Map', exact: true }).click();
   const refused = page.getByText('Access denied');
   await refused.waitFor();
