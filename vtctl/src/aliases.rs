@@ -4,9 +4,12 @@ use std::ffi::OsString;
 
 /// The first words of a command line in an earlier release, and what they are now.
 const RENAMED: &[(&str, &str)] = &[
+    ("erase again", "erase reapply"),
+    ("join", "cancel-drain"),
     ("repair accept-loss", "discard-lost-spans"),
     ("repair bucket", "bucket discard"),
     ("repair majority", "unsafe-force-recovery"),
+    ("retention", "downsampling"),
     ("settings bin=empty", "discard-trash"),
 ];
 
@@ -46,7 +49,8 @@ mod tests {
             );
             assert_eq!(help(format!("{former} --help")), current_help);
             assert_eq!(help(format!("help {former}")), help(format!("help {current}")));
-            assert!(!help("--help".to_owned()).contains(former), "{former}");
+            let overview = help("--help".to_owned());
+            assert!(!overview.contains(&format!("\n  {former} ")), "{former}");
         }
     }
 }

@@ -15,7 +15,7 @@ const SHOWN: usize = 500;
 /// Why no node answered: what the last one said.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AskError {
-    #[error("no address is given")]
+    #[error("no address was given")]
     NoAddress,
     #[error("{addr}: status {status}: {text}{}", advice(*status, text))]
     Refused { addr: String, status: u16, text: String },
@@ -24,23 +24,23 @@ pub(crate) enum AskError {
     /// It may have got the request
     #[error("{addr}: {error}")]
     Unanswered { addr: String, error: String },
-    #[error("{0}. It is not known whether this was done")]
+    #[error("{0}. The change may or may not have been applied")]
     Unsure(Box<AskError>),
 }
 
 fn advice(status: u16, text: &str) -> &'static str {
     match status {
         400 if text.contains("unknown field `dry_run`") => {
-            " (a node of an earlier release cannot say what this would do. It does it with --yes)"
+            " (the node runs an earlier release that cannot preview this change. Use --yes to apply it)"
         }
         400 if text.contains("HTTPS") => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
-        401 if text.contains("operator's token") => "",
-        401 => " (give credentials: --bearerTokenFile, or --username and --passwordFile)",
+        401 if text.contains("admin token") || text.contains("operator's token") => "",
+        401 => " (pass credentials: --bearerTokenFile, or --username and --passwordFile)",
         403 if !text.contains("administer") => "",
-        403 => " (the user needs the right \"admin\")",
+        403 => " (the user needs the \"admin\" permission)",
         404 if text.contains("/cluster/") => {
-            " (this command needs a vtstorage node as --addr, by default on port 10491, and of a release that has the command. A \
-             vtselect or vtinsert does not serve it. For members, slots, Raft and repairs it needs a cluster: a vtsingle has none)"
+            " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
+             Raft and repair need a cluster and are not available on a vtsingle)"
         }
         _ => "",
     }
@@ -95,6 +95,9 @@ async fn of_first(
     for addr in addrs {
         match of(caller, addr, method.clone(), path, body, patience).await {
             Ok(body) => return Ok(body),
+            // `--addr` may list another component too. Its 404 must not hide why the right one failed.
+            Err(AskError::Refused { status: 404, text, .. })
+                if text.starts_with("unsupported path") && matches!(failed, AskError::Refused { .. }) => {}
             Err(error @ AskError::Refused { status: 400..500, .. }) => return Err(error),
             Err(error @ AskError::Unanswered { .. }) if effect == Effect::Changes => {
                 return Err(AskError::Unsure(Box::new(error)));

@@ -12,33 +12,33 @@ const PATIENCE: Duration = Duration::from_secs(25 * 60);
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(crate) enum BucketAction {
-    /// Declare the store that this one was restored from gone, and take ownership of its folder in the bucket
+    /// After a restore, declare the original store gone and take ownership of its folder in the bucket
     ///
     /// A restored store reads that folder, but deletes nothing there. After the takeover, retention, downsampling
-    /// and erasures apply to it. The command fails if the other store still renews its lease, and waits up to
-    /// --bucket.leasePeriod (30s) to be sure. Never run it on a copy for tests whose original will start again.
+    /// and erasure apply to it. The command fails if the original store still renews its lease, and waits up to
+    /// --bucket.leasePeriod (30s) to be sure. Never run it on a test copy whose original will start again.
     ///
-    /// Without --yes, only says what would happen.
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     TakeOver,
-    /// Find missing objects, and restore what can be restored. It loses nothing
+    /// Find missing objects and restore them where possible. This loses no data
     ///
-    /// Writes a lost marker object or manifest again, and moves a day once more that the disks still have.
-    /// It lists the days that still lack spans.
+    /// Rewrites a lost marker object or manifest, and uploads a partition again if the disks still have it.
+    /// Lists the partitions that still lack spans.
     ///
-    /// Without --yes, only says what would happen.
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Repair,
-    /// Give up the spans in objects that are missing or damaged. This loses data
+    /// Discard the spans in missing or corrupt objects. This loses data
     ///
-    /// Until then, queries that need them fail, and no erasure ends. Whatever is readable is kept.
-    /// `all` does it for every day that lacks objects. If the whole folder is gone, or the node has no
-    /// --bucket.url, `all` gives up the bucket and deletes nothing in it.
+    /// Until then, queries that need them fail, and no erasure can finish. All readable data is kept.
+    /// `all` applies to every partition that lacks objects. If the whole folder is gone, or the node has no
+    /// --bucket.url, `all` abandons the bucket and deletes nothing in it.
     ///
-    /// Without --yes, only says what share of each day's traces would be lost.
+    /// Without --yes, only shows the share of traces that each partition would lose.
     #[command(verbatim_doc_comment)]
     Discard {
-        /// As in the error, such as 2026-03-14, or `all`
+        /// The partition named in the error, such as 2026-03-14, or `all`
         day: String,
     },
 }

@@ -5,9 +5,10 @@ use super::connection::ConnectionConfig;
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
+use super::output_help;
 use super::retention::RetentionArguments;
+use super::tenant::TenantRef;
 use super::usage::UsageArguments;
-use super::words;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use common::date::Date;
@@ -15,26 +16,29 @@ use serde_json::{Value, json};
 use std::ffi::OsString;
 
 /// Ends the help of each command, which so has room for the command alone.
-const SHARED_FLAGS: &str = "`vtctl --help` has the flags of all commands (--addr, --yes, --json, TLS, credentials), and what the \
-                            fields of answers mean.";
+const SHARED_FLAGS: &str =
+    "See `vtctl --help` for the flags of all commands: --addr, --yes, --json, TLS and credentials.";
 
-/// Shows and changes the state of a cluster.
+/// Inspect and administer a vt cluster or a vtsingle.
 ///
-/// `vtctl COMMAND --help` explains a command. Flags may stand anywhere, and can also be set by environment variables, as
-/// VT_<flag>.
+/// `vtctl COMMAND --help` explains a command and its output. Flags can appear anywhere on the command line. Those listed here,
+/// except --yes, can also be set as environment variables: VT_<flag>.
 #[derive(Parser, Debug)]
-#[command(name = "vtctl", version, about, after_long_help = words::explained())]
+#[command(name = "vtctl", version, about)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Apply the change. Without this flag, a command that is hard to undo only says what would happen
+    /// Apply the change. Without this flag, a command that is hard to undo only shows what would happen
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Address of a storage node, as host:port, or as a URL with http:// or https://. Of several addresses, separated by
-    /// commas, the first that answers is used
+    /// Address of a vtsingle or of any node of a cluster, as host:port or as an http:// or https:// URL. With several
+    /// comma-separated addresses, the first one that responds and serves the command is used
+    ///
+    /// If a command needs another component, vtctl finds it in the node's flags: --storageNode on vtinsert and vtselect,
+    /// --selectNode on vtstorage. This requires the "admin" permission if authentication is on.
     #[arg(long, default_value = "127.0.0.1:10491", value_delimiter = ',', value_name = "ADDR")]
     pub(crate) addr: Vec<String>,
-    /// Print the node's answer in JSON
+    /// Print the response as JSON
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -43,124 +47,120 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Show the state of the cluster and of the asked storage node
+    /// Show the health of the cluster and of the responding storage node
     ///
-    /// Look at these fields first:
-    ///   in_sync   true: any one storage node may be stopped now
-    ///   reasons   why it is not true, with the way out
-    ///   warnings  what else needs attention, such as a disk that is nearly full
-    ///   note      what is the matter with the asked node itself
-    #[command(verbatim_doc_comment)]
+    /// Check in_sync, reasons, warnings and note first. A slot is one of the 1,024 shards into which traces are divided.
+    #[command(verbatim_doc_comment, after_long_help = output_help::STATUS)]
     Status,
     /// List the storage nodes
     ///
-    /// Shows of each node whether it answers (live), has all its spans (in_sync) and votes (voter). drain, join,
-    /// remove and repair take a node's address or id from this list.
-    #[command(verbatim_doc_comment)]
+    /// drain, cancel-drain, remove and repair take a node's address or id from this list.
+    #[command(verbatim_doc_comment, after_long_help = output_help::MEMBERS)]
     Members,
     /// List which nodes hold which slots
     ///
-    /// Traces are divided into 1,024 slots by the hash of their ids. A slot is on as many nodes as there are copies.
-    #[command(verbatim_doc_comment)]
+    /// Traces are divided into 1,024 slots by the hash of their ids. Each replica of a slot is on a different node.
+    #[command(verbatim_doc_comment, after_long_help = output_help::SLOTS)]
     Slots,
-    /// Show or change the settings of the whole cluster, or of a vtsingle
+    /// Show or change the retention, the replication factor and other settings of a cluster or a vtsingle
     ///
-    /// Without an argument, shows the settings, under `waiting` the flags of nodes that wait for your yes,
-    /// and under `bin` the days that are out of sight but can still be brought back.
-    /// A change needs --yes and no restart. Without --yes, the node says what it would do or delete.
+    /// Without an argument, shows the settings, the pending changes and the trash.
+    /// A change needs --yes and no restart. Without --yes, only shows what would change or be deleted.
     ///
     ///   vtctl settings retention=30d
     ///   vtctl settings retention=30d --yes
-    #[command(verbatim_doc_comment)]
+    #[command(verbatim_doc_comment, after_long_help = output_help::SETTINGS)]
     Settings {
         /// One of:
-        ///   replication_factor=COPIES  number of copies of each span
-        ///   retention=PERIOD           how long spans are kept, such as 30d
-        ///   today=DAY                  day from which the age of spans is counted, such as 2026-12-20
-        ///   kept_from=DAY              oldest day that is kept, after a disk was too full for it
-        /// and, where `waiting` asks for it:
+        ///   replication_factor=N  number of replicas of each span
+        ///   retention=PERIOD      how long spans are kept, such as 30d
+        ///   today=DAY             date from which the age of spans is counted, such as 2026-12-20
+        ///   kept_from=DAY         oldest partition to keep, after a full disk has moved it to the trash
+        /// and, to confirm a pending change listed under `waiting`:
         ///   max_disk_usage_percent=PERCENT
         ///   max_disk_space_usage_bytes=SIZE
         #[arg(value_name = "NAME=VALUE", value_parser = setting, verbatim_doc_comment)]
         change: Option<Value>,
     },
-    /// Show or change the retentions and quotas of single tenants
+    /// Show or change per-tenant retention and quotas
     ///
-    /// Without an argument, lists the tenants that have their own, what they store, and what they have in the bin.
-    /// A change needs --yes and no restart. Without --yes, the node says what it would delete, refuse or cost.
+    /// Without an argument, lists the tenants that have their own retention or quota, with their usage and their trash.
+    /// A change needs --yes and no restart. Without --yes, only shows what it would delete, reject or cost.
     ///
     ///   vtctl tenants 5:0 retention=90d
-    ///   vtctl tenants 5:0 max_bytes=50GiB at_limit=drop_oldest_day --yes
-    #[command(verbatim_doc_comment)]
+    ///   vtctl tenants shop max_bytes=50GiB at_limit=drop_oldest_day --yes
+    #[command(verbatim_doc_comment, after_long_help = output_help::TENANTS)]
     Tenants {
-        /// AccountID:ProjectID
+        /// AccountID:ProjectID, or a name from --tenant.config
         #[arg(id = "which", value_name = "TENANT", requires = "changes")]
-        tenant: Option<common::ids::TenantId>,
+        tenant: Option<TenantRef>,
         /// Any of:
-        ///   retention=PERIOD  it sees today and so many days before, such as 90d; `default` for the general retention
-        ///   max_bytes=SIZE    what one copy of its spans may take on disk, such as 50GiB; `none` for no quota
-        ///   at_limit=WHAT     beyond that: `refuse` its new spans (the default), or `drop_oldest_day`
+        ///   retention=PERIOD  keep today and this many earlier days, such as 90d; `default` for the default retention
+        ///   max_bytes=SIZE    disk space that one replica of its spans may use, such as 50GiB; `none` for no quota
+        ///   at_limit=ACTION   at the quota: `refuse` (reject new spans; the default) or `drop_oldest_day`
         #[arg(value_name = "NAME=VALUE", value_parser = tenant_setting, verbatim_doc_comment)]
         changes: Vec<(String, String)>,
     },
-    /// Show how spans move between nodes and how much is left; pause or resume that
+    /// Show the progress of rebalancing and repair, or pause or resume them
     ///
-    /// Spans move when a node joins, is drained or has lost its disk, and when the number of copies grows.
-    #[command(verbatim_doc_comment)]
+    /// Spans are transferred when a node joins, is drained or has lost its disk, and when the replication factor grows.
+    /// A slot is one of the 1,024 shards into which traces are divided.
+    #[command(verbatim_doc_comment, after_long_help = output_help::TRANSFERS)]
     Transfers {
         #[command(subcommand)]
         action: Option<TransferAction>,
     },
-    /// Show the consensus (Raft) as the asked node sees it
+    /// Show the Raft state of the responding storage node
+    #[command(after_long_help = output_help::RAFT)]
     Raft,
-    /// Stop draining a node, and keep it
+    /// Move all spans off a node, which then leaves the cluster
     ///
-    /// A new node needs no command: it joins when it is started.
-    #[command(verbatim_doc_comment)]
-    Join {
-        /// Address or id of the node, as in `vtctl members`
-        node: String,
-    },
-    /// Move all spans off a node. It then leaves the cluster
+    /// The other nodes need enough disk space for its spans, and must be at least as many as the replication factor.
+    /// Keep the node running until `vtctl members` no longer lists it. `vtctl cancel-drain` stops the drain.
     ///
-    /// The other nodes need enough disk space for its spans, and at least as many must remain as there are copies.
-    /// Keep the node running until `vtctl members` no longer lists it. `vtctl join` stops the draining.
-    ///
-    /// Without --yes, only says what would happen.
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Drain {
         /// Address or id of the node, as in `vtctl members`
         node: String,
     },
-    /// Remove a node from the cluster for good
+    /// Stop draining a node, and make it active again
     ///
-    /// For a node that does not come back, once `vtctl repair NODE` has restored its copies. A node that still holds
-    /// spans is drained first. Writes that it keeps for other nodes are lost.
+    /// A new node needs no command: it joins the cluster when it starts.
+    #[command(verbatim_doc_comment)]
+    CancelDrain {
+        /// Address or id of the node, as in `vtctl members`
+        node: String,
+    },
+    /// Remove a node from the cluster permanently
     ///
-    /// Without --yes, only says what would happen.
+    /// Use this for a node that will not come back, after `vtctl repair NODE` has restored its replicas. A node that still
+    /// holds spans is drained first. Hints (writes that it keeps for other nodes) are lost.
+    ///
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Remove {
         /// Address or id of the node, as in `vtctl members`
         node: String,
     },
-    /// Replace a node that is down for good
+    /// Re-replicate the spans of a node that is permanently down
     ///
-    /// The other nodes make new copies of its spans now, and not only after
-    /// --cluster.repairAfter. When `vtctl status` shows in_sync, run `vtctl remove NODE`.
+    /// The other nodes create new replicas now instead of waiting for --cluster.repairAfter.
+    /// When `vtctl status` shows in_sync, run `vtctl remove NODE`.
     ///
-    /// If only the network between nodes is cut, mend it and repair nothing. If several disks are lost, see
+    /// During a network partition, fix the network instead. If several disks are lost, see
     /// `vtctl unsafe-force-recovery` and `vtctl discard-lost-spans`.
     ///
-    /// Without --yes, only says what would happen.
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Repair {
-        /// Address or id of the node that is away, as in `vtctl members`
+        /// Address or id of the node that is down, as in `vtctl members`
         node: String,
     },
     /// Force a new Raft quorum on one node after most voters have lost their disks. May lose data
     ///
-    /// --addr names a surviving storage node. It exits, is restarted by systemd or Kubernetes, and leads the cluster. If
-    /// several nodes survive, only the one with the newest state accepts this: the others refuse, and name it.
+    /// Pass a surviving storage node as --addr. It exits, is restarted by systemd or Kubernetes, and leads the cluster. If
+    /// several nodes survive, only the one with the newest state accepts this: the others reject it and name that node.
     /// Afterwards, start the lost nodes with empty disks.
     ///
     /// If the other voters still run behind a network partition, this causes a split brain.
@@ -171,125 +171,126 @@ pub(crate) enum Command {
     /// Discard the spans of which all replicas are lost
     ///
     /// While `vtctl status` shows lost_slots, results are partial, counts fail, and the cluster does not get in sync.
-    /// Afterwards, results without these spans count as complete. Spans on other nodes or in the bucket stay.
+    /// Afterwards, results without these spans count as complete. Spans on other nodes or in object storage stay.
     ///
-    /// Without --yes, only shows the share of traces that each day loses, and the days that are safe in the bucket.
+    /// Without --yes, only shows the share of traces that each partition loses, and which are safe in object storage.
     #[command(verbatim_doc_comment)]
     DiscardLostSpans,
     /// Delete the partitions in the trash now, for all tenants
     ///
-    /// `vtctl settings` lists them under `bin`. --addr names a storage node or a vtsingle.
+    /// `vtctl settings` lists them under `bin`.
     ///
     /// Without --yes, only shows what would be deleted.
     #[command(verbatim_doc_comment)]
     DiscardTrash,
-    /// Make read-only partitions accept spans again, and pause the closing of partitions
+    /// Make read-only partitions accept spans again, and keep others from becoming read-only for a while
     ///
-    /// Partitions become read-only before they are downsampled or moved to a bucket. Those after the newest one that is
-    /// downsampled or in the bucket can be reopened. Run this before an import, or before a long queue is drained.
-    /// --addr names a storage node or a vtsingle.
+    /// Partitions become read-only before they are downsampled or moved to object storage. Those after the newest one that
+    /// is downsampled or in object storage can be reopened. Run this before an import, or before a long queue is drained.
     ///
-    /// Without --yes, only says what would happen.
+    /// Without --yes, only shows what would happen.
     #[command(verbatim_doc_comment)]
     Reopen {
         /// The first partition to reopen, such as 2026-12-01. Default: the earliest possible one
         day: Option<Date>,
-        /// The day on which closing resumes, at 00:00 UTC. Today's date ends a pause. Default: the day after tomorrow
+        /// The date from which partitions become read-only again, at 00:00 UTC. Today's date ends a pause. Default: the day
+        /// after tomorrow
         #[arg(long, value_name = "DAY")]
         until: Option<Date>,
     },
-    /// Show tiered storage, take over a predecessor's folder after a restore, or recover from lost objects
+    /// Show tiered storage, take over the original store's folder after a restore, or recover from lost objects
     ///
-    /// --addr names a storage node or a vtsingle. Without a subcommand, shows the days in the bucket and any errors.
-    #[command(verbatim_doc_comment)]
+    /// Without a subcommand, shows the partitions in object storage and any errors.
+    #[command(verbatim_doc_comment, after_long_help = output_help::BUCKET)]
     Bucket {
         #[command(subcommand)]
         action: Option<BucketAction>,
     },
-    /// List the running queries of the asked program, or end one
+    /// List the queries that are running on one node, or cancel one
     ///
-    /// --addr names a vtselect, a vtsingle or a storage node:
+    /// Each vtselect, vtstorage and vtsingle has its own list. A vtinsert has none, so one of its storage nodes responds.
     ///
     ///   vtctl queries --addr vtselect:10471
-    #[command(verbatim_doc_comment)]
+    #[command(verbatim_doc_comment, after_long_help = output_help::QUERIES)]
     Queries {
         #[command(subcommand)]
         action: Option<QueryAction>,
     },
-    /// Create, list or delete snapshots on all members, for backups
+    /// Create, list or delete snapshots on all storage nodes, for backups
     ///
-    /// vtctl calls each member itself: run it where all addresses of `vtctl members` can be reached. A snapshot lies in
-    /// snapshots/NAME of each node's data directory. It is a backup only once you have copied it elsewhere.
+    /// vtctl calls each node directly: run it where all addresses in `vtctl members` are reachable. A snapshot is stored in
+    /// snapshots/NAME in each node's data directory. It is a backup only after you have copied it elsewhere.
     #[command(verbatim_doc_comment)]
     Snapshot {
         #[command(subcommand)]
         action: SnapshotAction,
     },
-    /// Erase traces, spans or an attribute from all nodes, for good
+    /// Permanently erase traces, spans or an attribute from all nodes, for example under the GDPR
     ///
-    /// --addr names a vtselect or a vtsingle. Without --yes, only counts. Then give that count:
+    /// Without --yes, only counts the matches. Then confirm that count:
     ///
-    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }' --addr vtselect:10471
-    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }' --addr vtselect:10471 --count 12 --yes
+    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }'
+    ///   vtctl erase traces --traceql '{ span.user.id = "4711" }' --count 12 --yes
     ///
-    /// What is erased is dropped when it is sent again. Snapshots and backups are not changed.
+    /// Erased data is dropped if it is sent again. Snapshots and backups are not changed.
     #[command(verbatim_doc_comment)]
     Erase(Box<EraseArguments>),
-    /// Write the spans of days to files, in Parquet or OTLP
+    /// Export spans to Parquet or OTLP files, one file per day
     ///
-    /// --addr names a vtselect or a vtsingle. A span belongs to the day in UTC on which it starts.
+    /// A span belongs to the UTC day on which it starts. Prints each file with its number of spans and its size in bytes.
     ///
-    ///   vtctl export 2026-12-20 --addr vtselect:10471
-    ///   vtctl export 2026-12-01..2026-12-20 --format otlp --tenant 5:0 --out december --addr vtselect:10471
+    ///   vtctl export 2026-12-20
+    ///   vtctl export 2026-12-01..2026-12-20 --format otlp --tenant 5:0 --out december
     #[command(verbatim_doc_comment)]
     Export(ExportArguments),
-    /// Show who fills the disks: bytes, spans and the CPU time of queries
+    /// Show storage usage and query CPU time by tenant, service or attribute
     ///
-    /// --addr names a vtselect or a vtsingle. In a cluster, every copy of a span counts with its bytes.
+    /// In a cluster, the bytes include all replicas.
     ///
-    ///   vtctl usage --addr vtselect:10471
-    ///   vtctl usage service --step 1d --addr vtselect:10471
-    ///   vtctl usage key --where service=shop --addr vtselect:10471
-    #[command(verbatim_doc_comment)]
+    ///   vtctl usage
+    ///   vtctl usage service --step 1d
+    ///   vtctl usage key --where service=shop
+    #[command(verbatim_doc_comment, after_long_help = output_help::USAGE)]
     Usage(Box<UsageArguments>),
-    /// Keep what matters of old days, and thin the rest: show, try and set rules, or undo a day
+    /// Show, try or set the retention rules that downsample old partitions, or undo downsampling
     ///
-    /// --addr names a vtselect or a vtsingle. How long days are kept at all is set by `vtctl settings`.
+    /// Downsampling keeps the traces that match a rule, and a sample of the others. To change how long partitions are kept,
+    /// use `vtctl settings retention=PERIOD`.
     ///
-    ///   vtctl retention --addr vtselect:10471
-    ///   vtctl retention try keep.toml --addr vtselect:10471
-    ///   vtctl retention set keep.toml --addr vtselect:10471 --yes
-    ///   vtctl retention undo all --addr vtselect:10471
-    #[command(verbatim_doc_comment)]
-    Retention(RetentionArguments),
-    /// Try a file of rules for --mask.config before it is switched on
+    ///   vtctl downsampling
+    ///   vtctl downsampling try keep.toml
+    ///   vtctl downsampling set keep.toml --yes
+    ///   vtctl downsampling undo all
+    #[command(verbatim_doc_comment, after_long_help = output_help::DOWNSAMPLING)]
+    Downsampling(RetentionArguments),
+    /// Test a rules file for --mask.config before you enable it
     Mask {
         #[command(subcommand)]
         action: MaskAction,
     },
-    /// Print what the node answers at a path. Useful where there is no curl
+    /// Send a GET request to the node at --addr and print the response. Useful where curl is not installed
     ///
-    /// The exit status is 0 if the answer's status is 2xx, so this is a health check, too:
+    /// The exit status is 0 if the HTTP status is 2xx, so this also works as a health check:
     ///
     ///   vtctl get /health --addr 127.0.0.1:10428
     #[command(verbatim_doc_comment)]
     Get {
-        /// Such as /metrics
+        /// URL path, such as /metrics
         #[arg(value_parser = path)]
         path: String,
     },
-    /// Send the standard input to a path as it is, in JSON, and print the answer
+    /// POST the standard input as JSON to the node at --addr and print the response
     ///
-    /// It is sent at once, also without --yes.
+    /// The input is sent unchanged and immediately, even without --yes.
     #[command(verbatim_doc_comment)]
     Post {
-        /// Such as /v1/traces
+        /// URL path, such as /v1/traces
         #[arg(value_parser = path)]
         path: String,
     },
-    /// Print a script with which a shell completes commands and flags
+    /// Print a shell completion script
     ///
-    /// The Debian package and the archive install those for bash, zsh and fish. Elsewhere, in ~/.bashrc:
+    /// The Debian package and the archive install the scripts for bash, zsh and fish. Otherwise, add this to ~/.bashrc:
     ///
     ///   source <(vtctl completions bash)
     #[command(verbatim_doc_comment)]
@@ -298,37 +299,53 @@ pub(crate) enum Command {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum TransferAction {
-    /// Hold all moves until `resume`. Lost copies are not restored meanwhile, and no node is emptied
+    /// Pause all transfers until `resume`. Meanwhile, lost replicas are not restored and no node is drained
     Pause,
-    /// Go on with the moves
+    /// Resume the transfers
     Resume,
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum QueryAction {
-    /// End a running query. Its client gets an error
+    /// Cancel a running query, and print its id as `ended`. Its client gets an error
     End {
-        /// As in the list of `vtctl queries`
+        /// Id of the query, as in `vtctl queries`
         id: u64,
     },
 }
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum SnapshotAction {
-    /// Create a snapshot on all members
+    /// Create a snapshot on all storage nodes
+    #[command(after_long_help = output_help::SNAPSHOT_CREATE)]
     Create {
-        /// Letters, digits, '-' and '_'. Default: at-SECONDS, the Unix time
+        /// Letters, digits, '-' and '_'. Default: at-SECONDS, with the current Unix time
         #[arg(value_parser = snapshot_name)]
         name: Option<String>,
     },
-    /// List the snapshots of all members
+    /// List the snapshots of all storage nodes
+    #[command(after_long_help = output_help::SNAPSHOT_LIST)]
     List,
-    /// Delete a snapshot on all members. Needs --yes
+    /// Delete a snapshot on all storage nodes. Needs --yes
     Delete {
-        /// As in `vtctl snapshot list`
+        /// Name of the snapshot, as in `vtctl snapshot list`
         #[arg(value_parser = snapshot_name)]
         name: String,
     },
+}
+
+impl Command {
+    /// The tenant that the command line names, if any.
+    pub(crate) fn tenant(&self) -> Option<&TenantRef> {
+        match self {
+            Self::Tenants { tenant, .. } => tenant.as_ref(),
+            Self::Erase(arguments) => arguments.tenant.as_ref(),
+            Self::Export(arguments) => arguments.tenant.as_ref(),
+            Self::Usage(arguments) => arguments.tenant.as_ref(),
+            Self::Mask { action } => action.tenant(),
+            _ => None,
+        }
+    }
 }
 
 impl Arguments {
@@ -345,7 +362,10 @@ impl Arguments {
     }
 }
 
-fn naming_shared_flags(command: clap::Command) -> clap::Command {
+fn naming_shared_flags(mut command: clap::Command) -> clap::Command {
+    if let Some(output) = command.get_after_long_help().map(ToString::to_string) {
+        command = command.after_long_help(format!("{output}\n\n{SHARED_FLAGS}"));
+    }
     command.after_help(SHARED_FLAGS).mut_subcommands(naming_shared_flags)
 }
 
@@ -363,14 +383,14 @@ fn setting(text: &str) -> Result<Value, String> {
     match text.split_once('=') {
         Some((name @ ("replication_factor" | "max_disk_usage_percent"), number)) => match number.parse::<u8>() {
             Ok(number) => Ok(json!({ name: number })),
-            Err(_) => Err(format!("{name} is a small whole number")),
+            Err(_) => Err(format!("{name} must be a small whole number")),
         },
         Some((name @ ("retention" | "today" | "kept_from" | "bin" | "max_disk_space_usage_bytes"), value)) => {
             Ok(json!({ name: value }))
         }
         _ => Err(
-            "expected replication_factor=COPIES, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
-             2026-12-20); or, where a node asks for it, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE"
+            "expected replication_factor=N, retention=PERIOD (such as 30d), today=DAY or kept_from=DAY (such as \
+             2026-12-20); or, to confirm a pending change, max_disk_usage_percent=PERCENT or max_disk_space_usage_bytes=SIZE"
                 .to_owned(),
         ),
     }
@@ -398,7 +418,7 @@ fn snapshot_name(text: &str) -> Result<String, &'static str> {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     match !text.is_empty() && text.bytes().all(fits) {
         true => Ok(text.to_owned()),
-        false => Err("the name of a snapshot has letters, digits, '-' and '_'"),
+        false => Err("a snapshot name must consist of letters, digits, '-' and '_'"),
     }
 }
 
@@ -504,6 +524,33 @@ pub(crate) mod tests {
             assert!(!help.contains("snapshot") && !help.contains("--tlsCAFile"), "{help}");
         }
         assert_eq!(typed("status --version").unwrap_err().kind(), ErrorKind::DisplayVersion);
+    }
+
+    #[test]
+    fn output_fields_are_explained_by_their_command_only() {
+        let help = |line: &str| typed(line).unwrap_err().to_string();
+        let members = help("members --help");
+        assert!(
+            members.contains("incarnation") && members.contains("--addr"),
+            "{members}"
+        );
+        for line in ["--help", "status --help", "drain --help"] {
+            assert!(!help(line).contains("incarnation"), "{line}");
+        }
+    }
+
+    #[test]
+    fn every_command_that_takes_a_tenant_takes_its_name() {
+        let shop = TenantRef::Name("shop".to_owned());
+        for line in [
+            "tenants shop retention=3d",
+            "erase list --tenant shop",
+            "export 2026-12-20 --tenant shop",
+            "usage --tenant shop",
+            "mask try mask.toml tenant=shop",
+        ] {
+            assert_eq!(typed(line).unwrap().command.tenant(), Some(&shop), "{line}");
+        }
     }
 
     #[test]

@@ -3,11 +3,11 @@
 //! Nodes without users want orders signed with the operator's token, and say where it is on their host. Only a file that is such a token
 //! is read, and it is not sent itself: so it does no harm where a stranger answers in place of the node.
 
+use super::tenant::TenantRef;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use common::access::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OperatorToken};
-use common::ids::TenantId;
 use common::rpc::{SecretConfig, SecretError};
 use common::tls::{CallerTlsConfig, ClientTls, TlsError};
 use http_body_util::{BodyExt, Full, Limited};
@@ -22,7 +22,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -35,17 +35,17 @@ const LONGEST_ANSWER: usize = 256 << 20;
 pub(crate) struct ConnectionConfig {
     #[command(flatten)]
     pub(crate) tls: CallerTlsConfig,
-    /// Name of the user, if nodes ask for credentials
+    /// User name, if the nodes require authentication
     #[arg(long, requires = "password_file", value_name = "NAME")]
     pub(crate) username: Option<String>,
     /// File with the user's password
     #[arg(long = "passwordFile", requires = "username", value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// File with the user's token, if nodes ask for credentials
+    /// File with the user's bearer token, if the nodes require authentication
     #[arg(long = "bearerTokenFile", conflicts_with = "username", value_name = "FILE")]
     pub(crate) bearer_token_file: Option<PathBuf>,
-    /// File with the cluster's secret. Orders that change something need it, or the token of a node's operator, where there
-    /// are no users. On a node's host vtctl finds that token by itself
+    /// File with the cluster secret. If no users are configured, commands that change something need either this secret or
+    /// the node's admin token. On the node's host, vtctl finds the admin token automatically
     #[arg(long = "cluster.secretFile", value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
 }
@@ -59,11 +59,11 @@ pub(crate) enum ConnectionError {
     Secret(#[from] SecretError),
     #[error("cannot read {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("{0:?} holds no text that could be a password or token")]
+    #[error("{0:?} does not contain a valid password or token")]
     NoSecret(PathBuf),
-    #[error("{0:?} is not an address such as host:port")]
+    #[error("invalid address {0:?}: expected host:port or a URL")]
     NoAddress(String),
-    #[error("{0}: the address begins with http://, but a flag asks for TLS")]
+    #[error("{0}: the address begins with http://, but a flag enables TLS")]
     PlainAddress(String),
 }
 
@@ -90,7 +90,7 @@ struct Asked<'a> {
     authorization: Option<HeaderValue>,
     /// The request is signed and sent again if the node answers with a challenge
     is_handshake: bool,
-    tenant: Option<TenantId>,
+    tenant: Option<TenantRef>,
 }
 
 /// Any failure of a connection; its chain of sources is its text.
@@ -125,7 +125,7 @@ pub(crate) struct Caller {
     has_space_behind: bool,
     /// Operators' tokens that are known so far
     tokens: Mutex<Vec<OperatorToken>>,
-    tenant: OnceLock<TenantId>,
+    tenant: Mutex<Option<TenantRef>>,
 }
 
 impl ConnectionConfig {
@@ -146,7 +146,7 @@ impl ConnectionConfig {
             authorization: self.authorization()?,
             has_space_behind: password.is_some_and(|password| password.ends_with(char::is_whitespace)),
             tokens: Mutex::new(OperatorToken::of_cluster(&secret.credentials()?.cluster_secrets())),
-            tenant: OnceLock::new(),
+            tenant: Mutex::default(),
         })
     }
 
@@ -207,9 +207,9 @@ impl Target {
 }
 
 impl Caller {
-    /// Has all further requests name a tenant. There is one, the first.
-    pub(crate) fn set_tenant(&self, tenant: TenantId) {
-        self.tenant.get_or_init(|| tenant);
+    /// Sets the tenant of all further requests.
+    pub(crate) fn set_tenant(&self, tenant: Option<TenantRef>) {
+        *self.tenant.lock().unwrap_or_else(PoisonError::into_inner) = tenant;
     }
 
     /// Where to call a member whose `host:port` another node has told: over TLS if that was. All nodes of a cluster speak it, or none.
@@ -238,7 +238,7 @@ impl Caller {
             self.converse(&target, method, body, &was_sent).await
         };
         let answered = timeout(patience, exchange).await;
-        let silent = |_| Err(format!("no answer within {} seconds", patience.as_secs()).into());
+        let silent = |_| Err(format!("no response within {} seconds", patience.as_secs()).into());
         answered.unwrap_or_else(silent).map_err(|error| NoAnswer {
             error,
             was_sent: was_sent.load(Ordering::Relaxed),
@@ -258,12 +258,13 @@ impl Caller {
         body: &str,
         was_sent: &AtomicBool,
     ) -> Result<Answered, Failure> {
+        let tenant = self.tenant.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let asked = |authorization| Asked {
             method: method.clone(),
             body,
             authorization,
             is_handshake: false,
-            tenant: self.tenant.get().copied(),
+            tenant: tenant.clone(),
         };
         let first = Asked {
             is_handshake: self.authorization.is_none(),
@@ -300,7 +301,7 @@ impl Caller {
             }
         }
         refused.hint = Some(match found {
-            Ok(_) => format!("{} on this host is the token of another node", file.display()),
+            Ok(_) => format!("{} on this host is the admin token of another node", file.display()),
             Err(error) => no_token(&file, &error),
         });
         Ok(refused)
@@ -339,9 +340,15 @@ fn request(target: &Target, asked: Asked<'_>, uri: &str) -> Result<Request<Full<
     if !is_absolute {
         headers.insert(HOST, HeaderValue::try_from(&target.authority)?);
     }
-    if let Some(tenant) = asked.tenant {
-        headers.insert("accountid", tenant.account().into());
-        headers.insert("projectid", tenant.project().into());
+    match &asked.tenant {
+        Some(TenantRef::Id(id)) => {
+            headers.insert("accountid", id.account().into());
+            headers.insert("projectid", id.project().into());
+        }
+        Some(TenantRef::Name(name)) => {
+            headers.insert("x-scope-orgid", HeaderValue::from_bytes(name.as_bytes())?);
+        }
+        None => {}
     }
     if asked.is_handshake {
         headers.insert(OPERATOR_HANDSHAKE, HeaderValue::from_static("1"));
@@ -357,10 +364,10 @@ fn no_token(file: &Path, error: &NoOperatorToken) -> String {
     let file = file.display();
     match error {
         NoOperatorToken::Unreadable(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            format!("this user may not read {file}: run vtctl with sudo")
+            format!("this user has no permission to read {file}: run vtctl with sudo")
         }
         NoOperatorToken::Unreadable(error) if error.kind() == io::ErrorKind::NotFound => {
-            format!("{file} is not on this host: run vtctl on the node's, or give --cluster.secretFile")
+            format!("{file} is not on this host: run vtctl on the node's host, or pass --cluster.secretFile")
         }
         error => format!("{file}: {error}"),
     }
@@ -448,7 +455,7 @@ mod tests {
                 authorization: None,
                 has_space_behind: false,
                 tokens: Mutex::default(),
-                tenant: OnceLock::new(),
+                tenant: Mutex::default(),
             };
             caller.addr_of_member("n2:7")
         };

@@ -1,6 +1,5 @@
 //! The operators' program: asks a storage node what the cluster agrees on, or to change it, and prints the answer. It
-//! knows the form of no answer but those about snapshots: whatever JSON a node gives becomes tables, and the words in it are
-//! explained.
+//! knows the form of no answer but those about snapshots: whatever JSON a node gives becomes tables.
 
 mod aliases;
 mod answer;
@@ -13,23 +12,29 @@ mod export;
 mod flags;
 mod mask;
 mod order;
+mod output_help;
 mod retention;
+mod routing;
 mod snapshots;
 mod table;
+mod tenant;
 mod usage;
 mod words;
 
 use answer::Answer;
 use ask::AskError;
 use commands::Arguments;
+use common::ids::TenantId;
 use connection::{Caller, ConnectionError};
 use mask::MaskAction;
 use order::{Order, Request, Warning};
+use routing::NodeApi;
 use snapshots::{SnapshotError, SnapshotOrder};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
+use tenant::{TenantLookupError, TenantRef};
 
 /// Why there is nothing to show, or something went wrong.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +43,13 @@ enum Failed {
     Connection(#[from] ConnectionError),
     #[error(transparent)]
     Ask(#[from] ask::AskError),
+    #[error(transparent)]
+    Routing(#[from] routing::RoutingError),
+    #[error("cannot look up the tenant {name:?}: {error}. You can also give the tenant's id, such as 5:0")]
+    TenantName {
+        name: String,
+        error: Box<TenantLookupError>,
+    },
     #[error(transparent)]
     Snapshots(#[from] SnapshotError),
     #[error(transparent)]
@@ -55,9 +67,9 @@ enum Failed {
     /// Said after what was done is shown
     #[error("{0}")]
     InPart(String),
-    #[error("the answer is not JSON: {0}")]
+    #[error("the response is not valid JSON: {0}")]
     NotJson(#[from] serde_json::Error),
-    #[error("cannot run, or cannot print the answer: {0}")]
+    #[error("I/O error: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -85,9 +97,43 @@ fn run(arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
     })
 }
 
+/// The id of the tenant that the command names, if any.
+async fn resolve_tenant(caller: &Caller, arguments: &Arguments) -> Result<Option<TenantId>, Failed> {
+    let name = match arguments.command.tenant() {
+        None => return Ok(None),
+        Some(TenantRef::Id(id)) => return Ok(Some(*id)),
+        Some(TenantRef::Name(name)) => name,
+    };
+    let found = tenant::look_up(caller, &arguments.addr, name).await;
+    let id = found.map_err(|error| Failed::TenantName {
+        name: name.clone(),
+        error: Box::new(error),
+    })?;
+    // The command goes on whether anybody reads this or not.
+    let _ = writeln!(io::stderr(), "Tenant {name:?} is {id}.");
+    Ok(Some(id))
+}
+
+/// The nodes to send a request to.
+async fn resolve_addrs(caller: &Caller, given: &[String], api: Option<NodeApi>) -> Result<Vec<String>, Failed> {
+    let Some(api) = api else {
+        return Ok(given.to_vec());
+    };
+    let route = routing::locate(caller, given, api).await?;
+    if let Some(addr) = &route.discovered {
+        let _ = writeln!(io::stderr(), "Using {addr}, which serves this command.");
+    }
+    Ok(route.addrs)
+}
+
 async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
-    let addrs = &arguments.addr;
-    let body = match order::request(&arguments.command, &by_the_time()) {
+    let tenant = resolve_tenant(caller, arguments).await?;
+    let request = order::request(&arguments.command, tenant, &by_the_time());
+    let addrs = &resolve_addrs(caller, &arguments.addr, request.api()).await?;
+    if request.api() == Some(NodeApi::Select) {
+        caller.set_tenant(tenant.map(TenantRef::Id));
+    }
+    let body = match request {
         Request::Completions(shell) => return Ok(out.write_all(&commands::completions(shell))?),
         Request::Question(path) => ask::ask(caller, addrs, path).await?,
         Request::Get(path) => {
@@ -125,7 +171,7 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
             }
             body
         }
-        Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted).await?)?,
+        Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted, tenant).await?)?,
         Request::Usage(asked) => {
             let body = usage::ask(caller, addrs, &asked).await?;
             if !arguments.json {
@@ -159,7 +205,7 @@ async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> R
             warning: Some(warning), ..
         } if !arguments.yes => return Err(Failed::NotSure(warning)),
         Request::Order(Order { path, body, .. }) => ask::tell(caller, addrs, path, &body).await?,
-        Request::Snapshots { order, .. } => return show_snapshots(caller, arguments, &order, out).await,
+        Request::Snapshots { order, .. } => return show_snapshots(caller, addrs, &order, arguments.json, out).await,
     };
     print(&body, arguments.json, out)
 }
@@ -184,12 +230,13 @@ async fn effect(caller: &Caller, addrs: &[String], path: &str, warning: Warning)
 
 async fn show_snapshots(
     caller: &Caller,
-    arguments: &Arguments,
+    addrs: &[String],
     order: &SnapshotOrder,
+    json: bool,
     out: &mut impl Write,
 ) -> Result<(), Failed> {
-    let outcome = snapshots::carry_out(caller, &arguments.addr, order).await?;
-    let printed = print(&serde_json::to_string(&outcome)?, arguments.json, out);
+    let outcome = snapshots::carry_out(caller, addrs, order).await?;
+    let printed = print(&serde_json::to_string(&outcome)?, json, out);
     match outcome.fault(order) {
         // Said also where nobody reads the output to its end, which is no failure by itself.
         Some(fault) => Err(Failed::InPart(fault)),
@@ -220,20 +267,27 @@ mod tests {
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
 
-    /// Answers one request with `status` and `body`; returns its address and, when joined, the request's first line.
+    /// Answers the routing probe, and then one request with `status` and `body`; returns its address and, when joined, the
+    /// request's first line.
     fn node(status: u16, body: &'static str) -> (String, std::thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         let answering = std::thread::spawn(move || {
-            let (mut stream, _) = listener.accept().unwrap();
-            let lines: Vec<String> = BufReader::new(&stream)
-                .lines()
-                .map(Result::unwrap)
-                .take_while(|line| !line.is_empty())
-                .collect();
-            let length = body.len();
-            write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{body}").unwrap();
-            lines[0].clone()
+            loop {
+                let (mut stream, _) = listener.accept().unwrap();
+                let lines: Vec<String> = BufReader::new(&stream)
+                    .lines()
+                    .map(Result::unwrap)
+                    .take_while(|line| !line.is_empty())
+                    .collect();
+                if lines[0].starts_with("GET /cluster/settings ") {
+                    stream.write_all(b"HTTP/1.1 204 X\r\n\r\n").unwrap();
+                    continue;
+                }
+                let length = body.len();
+                write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{body}").unwrap();
+                return lines[0].clone();
+            }
         });
         (addr, answering)
     }
@@ -309,20 +363,23 @@ mod tests {
     fn an_order_that_may_have_been_carried_out_is_not_given_to_another_node() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mute = listener.local_addr().unwrap().to_string();
-        std::thread::spawn(move || drop(listener.accept()));
+        std::thread::spawn(move || listener.incoming().for_each(drop));
         let arguments = asking(
             &[nobody(), mute.clone(), node(200, r#"{"version":7}"#).0],
-            "join n1:1 --yes",
+            "cancel-drain n1:1 --yes",
         );
         let failed = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
-        assert!(failed.starts_with(&mute) && failed.contains("not known"), "{failed}");
+        assert!(
+            failed.starts_with(&mute) && failed.contains("may or may not"),
+            "{failed}"
+        );
     }
 
     #[test]
     fn what_an_order_would_do_is_asked_of_the_next_node_if_one_is_silent() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mute = listener.local_addr().unwrap().to_string();
-        std::thread::spawn(move || drop(listener.accept()));
+        std::thread::spawn(move || listener.incoming().for_each(drop));
         let arguments = asking(
             &[mute, node(200, r#"{"effect":"Spans will be deleted."}"#).0],
             "settings retention=3d",
@@ -358,7 +415,7 @@ mod tests {
         let members: &'static str = format!(r#"{{"members":[{{"id":"a1","addr":"{}"}}]}}"#, nobody()).leak();
         let arguments = asking(&[node(200, members).0], "snapshot create monday");
         let failed = run(&arguments, &mut WithoutReader).unwrap_err().to_string();
-        assert_eq!(failed, "monday was not made on 1 of 1 members");
+        assert_eq!(failed, "snapshot monday was not created on 1 of 1 storage nodes");
     }
 
     #[test]
@@ -383,7 +440,7 @@ mod tests {
         assert_eq!(failed, format!("{addr}: status 503: no cluster yet"));
         let (addr, _) = node(404, "unsupported path: /cluster/members");
         let failed = members(&[addr], false).unwrap_err().to_string();
-        assert!(failed.contains("a vtsingle has none"), "{failed}");
+        assert!(failed.contains("not available on a vtsingle"), "{failed}");
         let (addr, _) = node(400, "unknown field `dry_run`, expected `replication_factor`");
         let failed = members(&[addr], false).unwrap_err().to_string();
         assert!(

@@ -2,9 +2,10 @@
 
 use super::ask::{self, AskError, escaped};
 use super::connection::Caller;
+use super::output_help;
+use super::tenant::TenantRef;
 use clap::Subcommand;
 use common::config::Period;
-use common::ids::TenantId;
 use common::mask::{Change, HashKey, MaskError, Rules};
 use common::otlp::{decode, encode, json};
 use common::query::scalar::format_rfc3339;
@@ -27,38 +28,51 @@ const EXAMPLE: usize = 70;
 pub(crate) enum MaskAction {
     /// Show what the rules would change in stored spans. Changes nothing
     ///
-    /// Reads the newest spans of each service. --addr names a vtselect or a vtsingle:
+    /// Reads the newest spans of each service.
     ///
-    ///   vtctl mask try mask.toml --addr vtselect:10471
-    ///   vtctl mask try mask.toml service=shop last=7d show=found --addr vtselect:10471
-    #[command(verbatim_doc_comment)]
+    ///   vtctl mask try mask.toml
+    ///   vtctl mask try mask.toml service=shop last=7d show=found
+    #[command(verbatim_doc_comment, after_long_help = output_help::MASK_TRY)]
     Try {
-        /// As for --mask.config
+        /// Rules file, as for --mask.config
         rules: PathBuf,
         /// Any of:
         ///   last=PERIOD    how far back spans are read. Default: 24h
-        ///   spans=N        how many of each service. Default: 1000
-        ///   service=NAME   only those of this service; may be repeated
-        ///   tenant=TENANT  such as 1:0
-        ///   show=found     show the examples as they are stored, with their secrets
-        ///   key=FILE       as --mask.hashKeyFile. Default: a random key
+        ///   spans=N        spans to read per service. Default: 1000
+        ///   service=NAME   only this service; may be repeated
+        ///   tenant=TENANT  tenant id such as 1:0, or tenant name
+        ///   show=found     show the examples as they are stored, unmasked
+        ///   key=FILE       hash key, as for --mask.hashKeyFile. Default: a random key
         #[arg(value_name = "NAME=VALUE", value_parser = choice, verbatim_doc_comment)]
         choices: Vec<Choice>,
     },
-    /// Print what the rules make of the standard input. Asks no node
+    /// Apply the rules to the standard input and print the result. Contacts no node
     ///
-    /// With the nodes' key, it gives the hash by which a person's spans are found:
+    /// With the nodes' hash key, this prints the hash to search for to find a person's spans:
     ///
     ///   echo ann@example.com | vtctl mask text mask.toml user.email mask.key
     #[command(verbatim_doc_comment)]
     Text {
-        /// As for --mask.config
+        /// Rules file, as for --mask.config
         rules: PathBuf,
-        /// The key of the attribute that the text is the value of
+        /// Attribute key. The input is treated as its value
         attribute: String,
-        /// As for --mask.hashKeyFile
+        /// Hash key file, as for --mask.hashKeyFile
         key_file: Option<PathBuf>,
     },
+}
+
+impl MaskAction {
+    /// The first tenant among the arguments.
+    pub(crate) fn tenant(&self) -> Option<&TenantRef> {
+        let Self::Try { choices, .. } = self else {
+            return None;
+        };
+        choices.iter().find_map(|choice| match choice {
+            Choice::Tenant(tenant) => Some(tenant),
+            _ => None,
+        })
+    }
 }
 
 /// An argument of `try`.
@@ -67,7 +81,7 @@ pub(crate) enum Choice {
     Last(Duration),
     Spans(usize),
     Service(String),
-    Tenant(TenantId),
+    Tenant(TenantRef),
     ShowFound,
     Key(PathBuf),
 }
@@ -75,16 +89,16 @@ pub(crate) enum Choice {
 fn choice(text: &str) -> Result<Choice, String> {
     match text.split_once('=') {
         Some(("last", period)) => match period.parse::<Period>().map(Duration::from) {
-            Ok(Duration::ZERO) => Err("last is a period above 0, such as 7d".to_owned()),
+            Ok(Duration::ZERO) => Err("last must be a period greater than 0, such as 7d".to_owned()),
             read => read.map(Choice::Last).map_err(|error| error.to_string()),
         },
         Some(("spans", number)) => match number.parse::<usize>() {
             Ok(number @ 1..) => Ok(Choice::Spans(number)),
-            _ => Err("spans is a whole number above 0".to_owned()),
+            _ => Err("spans must be a whole number greater than 0".to_owned()),
         },
         Some(("service", name)) if !name.is_empty() => Ok(Choice::Service(name.to_owned())),
         Some(("tenant", id)) => id
-            .parse::<TenantId>()
+            .parse::<TenantRef>()
             .map(Choice::Tenant)
             .map_err(|error| error.to_string()),
         Some(("show", "found")) => Ok(Choice::ShowFound),
@@ -98,13 +112,13 @@ fn choice(text: &str) -> Result<Choice, String> {
 pub(crate) enum TrialError {
     #[error(transparent)]
     Rules(#[from] MaskError),
-    #[error("{0}. Spans are read from a vtselect or a vtsingle, with the right \"select\"")]
+    #[error("{0}. This command reads spans from a vtselect or vtsingle, and needs the \"select\" permission")]
     Ask(#[from] AskError),
-    #[error("cannot read the spans in the answer: {0}")]
+    #[error("cannot read the spans in the response: {0}")]
     Answer(String),
-    #[error("no span of the last {0} was found, so nothing was tried: see last=, service= and tenant=")]
+    #[error("no span was found in the last {0}, so nothing was tried. Check last=, service= and tenant=")]
     NoSpans(humantime::FormattedDuration),
-    #[error("the attribute is dropped")]
+    #[error("the rules drop this attribute")]
     Dropped,
 }
 
@@ -157,7 +171,7 @@ pub(crate) async fn try_on_spans(
     rules: &Path,
     choices: &[Choice],
 ) -> Result<Outcome, TrialError> {
-    let mut trial = Trial::of(choices, caller);
+    let mut trial = Trial::of(choices);
     let key = trial.key.map(HashKey::read).transpose()?;
     let rules = Rules::read(rules, key.or_else(HashKey::random))?;
     if trial.services.is_empty() {
@@ -202,7 +216,7 @@ impl Outcome {
 }
 
 impl<'a> Trial<'a> {
-    fn of(choices: &'a [Choice], caller: &Caller) -> Self {
+    fn of(choices: &'a [Choice]) -> Self {
         let mut trial = Self {
             last: Duration::from_hours(24),
             spans: 1_000,
@@ -215,7 +229,8 @@ impl<'a> Trial<'a> {
                 Choice::Last(period) => trial.last = *period,
                 Choice::Spans(spans) => trial.spans = *spans,
                 Choice::Service(name) => trial.services.push(name.clone()),
-                Choice::Tenant(tenant) => caller.set_tenant(*tenant),
+                // The caller has it already.
+                Choice::Tenant(_) => {}
                 Choice::ShowFound => trial.shows_found = true,
                 Choice::Key(file) => trial.key = Some(file),
             }

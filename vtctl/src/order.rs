@@ -6,9 +6,11 @@ use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
 use super::retention::RetentionArguments;
+use super::routing::NodeApi;
 use super::snapshots::SnapshotOrder;
 use super::usage::UsageArguments;
 use clap_complete::Shell;
+use common::ids::TenantId;
 use serde_json::{Value, json};
 
 /// What is to be done.
@@ -43,6 +45,24 @@ pub(crate) enum Request {
     Completions(Shell),
 }
 
+impl Request {
+    /// `None` if it needs no node, or must go to exactly the one that `--addr` names.
+    pub(crate) fn api(&self) -> Option<NodeApi> {
+        match self {
+            Self::Question(path) | Self::Order(Order { path, .. }) if path.starts_with("/internal/queries") => {
+                Some(NodeApi::RunningQueries)
+            }
+            Self::Question(_) | Self::Order(_) | Self::Snapshots { .. } | Self::Bucket(_) => Some(NodeApi::Storage),
+            Self::Mask(MaskAction::Try { .. })
+            | Self::Erase(_)
+            | Self::Export(_)
+            | Self::Retention(_)
+            | Self::Usage(_) => Some(NodeApi::Select),
+            Self::Mask(MaskAction::Text { .. }) | Self::Get(_) | Self::Post(_) | Self::Completions(_) => None,
+        }
+    }
+}
+
 /// `POST` of a JSON body to a path.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Order {
@@ -74,8 +94,9 @@ impl Warning {
     }
 }
 
-/// What a command comes to. A snapshot that shall be made and has no name is called `unnamed`.
-pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
+/// What a command comes to. A snapshot that shall be made and has no name is called `unnamed`. `tenant` is the id of the
+/// command's tenant.
+pub(crate) fn request(command: &Command, tenant: Option<TenantId>, unnamed: &str) -> Request {
     match command {
         Command::Status => Request::Question("/cluster/status"),
         Command::Members => Request::Question("/cluster/members"),
@@ -83,24 +104,23 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Raft => Request::Question("/cluster/raft"),
         Command::Settings { change: None } => Request::Question("/cluster/settings"),
         Command::Settings { change: Some(body) } => with_yes("/cluster/settings", body, None),
-        Command::Tenants { tenant: None, .. } => Request::Question("/cluster/tenants"),
-        Command::Tenants {
-            tenant: Some(tenant),
-            changes,
-        } => {
-            let tenant = ("tenant".to_owned(), tenant.to_string());
-            with_yes(
-                "/cluster/tenants",
-                &changes.iter().cloned().chain([tenant]).collect(),
-                None,
-            )
-        }
+        Command::Tenants { changes, .. } => match tenant {
+            None => Request::Question("/cluster/tenants"),
+            Some(id) => {
+                let tenant = ("tenant".to_owned(), id.to_string());
+                with_yes(
+                    "/cluster/tenants",
+                    &changes.iter().cloned().chain([tenant]).collect(),
+                    None,
+                )
+            }
+        },
         Command::Transfers { action } => match action {
             None => Request::Question("/cluster/transfers"),
             Some(TransferAction::Pause) => at_once("/cluster/transfers/pause", String::new()),
             Some(TransferAction::Resume) => at_once("/cluster/transfers/resume", String::new()),
         },
-        Command::Join { node } => at_once("/cluster/join", json!({ "node": node }).to_string()),
+        Command::CancelDrain { node } => at_once("/cluster/join", json!({ "node": node }).to_string()),
         Command::Drain { node } => drain(node),
         Command::Remove { node } => remove(node),
         Command::Repair { node } => repair(node),
@@ -123,7 +143,7 @@ pub(crate) fn request(command: &Command, unnamed: &str) -> Request {
         Command::Snapshot { action } => snapshot(action, unnamed),
         Command::Erase(asked) => Request::Erase(asked.clone()),
         Command::Export(wanted) => Request::Export(wanted.clone()),
-        Command::Retention(asked) => Request::Retention(asked.clone()),
+        Command::Downsampling(asked) => Request::Retention(asked.clone()),
         Command::Usage(asked) => Request::Usage(asked.clone()),
         Command::Mask { action } => Request::Mask(action.clone()),
         Command::Get { path } => Request::Get(path.clone()),
@@ -148,21 +168,22 @@ fn with_yes(path: &'static str, body: &Value, in_general: Option<String>) -> Req
 fn drain(node: &str) -> Request {
     let in_general = format!(
         "Node {node} will receive no new spans. All its spans will move to the other nodes, which need enough disk \
-         space for them. Then the node leaves the cluster. `vtctl join {node}` stops this."
+         space for them. Then the node leaves the cluster. `vtctl cancel-drain {node}` stops this."
     );
     with_yes("/cluster/drain", &json!({ "node": node }), Some(in_general))
 }
 
 fn remove(node: &str) -> Request {
     let in_general = format!(
-        "Node {node} will be removed from the cluster for good. If it still holds spans, it is drained first. Writes that \
+        "Node {node} will be removed from the cluster permanently. If it still holds spans, it is drained first. Writes that \
          it stores for other nodes are lost."
     );
     with_yes("/cluster/remove", &json!({ "node": node }), Some(in_general))
 }
 
 fn discard_lost_spans() -> Request {
-    let in_general = "Spans that no node has any more will be discarded: results without them will count as complete.";
+    let in_general =
+        "Spans of which all replicas are lost will be discarded. Results without them will count as complete.";
     with_yes(
         "/cluster/repair",
         &json!({ "accept_loss": true }),
@@ -172,8 +193,8 @@ fn discard_lost_spans() -> Request {
 
 fn repair(node: &str) -> Request {
     let in_general = format!(
-        "The cluster will no longer wait for node {node}: the other nodes will make new copies of its spans at once, \
-         not only after --cluster.repairAfter."
+        "The cluster will no longer wait for node {node}: the other nodes will create new replicas of its spans now, \
+         without waiting for --cluster.repairAfter."
     );
     with_yes("/cluster/repair", &json!({ "node": node }), Some(in_general))
 }
@@ -187,7 +208,7 @@ fn snapshot(action: &SnapshotAction, unnamed: &str) -> Request {
         SnapshotAction::List => (SnapshotOrder::List, None),
         SnapshotAction::Delete { name } => {
             let warning = format!(
-                "Snapshot {name} will be deleted on all members. Copy it elsewhere first if you need it as a backup."
+                "Snapshot {name} will be deleted on all storage nodes. Copy it elsewhere first if you need it as a backup."
             );
             (SnapshotOrder::Delete(name.clone()), Some(warning))
         }
@@ -201,7 +222,7 @@ mod tests {
     use crate::commands::tests::typed;
 
     fn requested(line: &str) -> Request {
-        request(&typed(line).unwrap().command, "now")
+        request(&typed(line).unwrap().command, None, "now")
     }
 
     fn ordered(line: &str) -> Order {
@@ -251,7 +272,7 @@ mod tests {
     #[test]
     fn other_orders_are_given_at_once() {
         for (line, path, body) in [
-            ("join n1:1", "/cluster/join", r#"{"node":"n1:1"}"#),
+            ("cancel-drain n1:1", "/cluster/join", r#"{"node":"n1:1"}"#),
             ("transfers pause", "/cluster/transfers/pause", ""),
             ("transfers resume", "/cluster/transfers/resume", ""),
             ("queries end 7", "/internal/queries/end", r#"{"id":7}"#),

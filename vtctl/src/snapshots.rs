@@ -152,7 +152,7 @@ struct Record {
 pub(crate) enum SnapshotError {
     #[error(transparent)]
     Ask(#[from] AskError),
-    #[error("the answer is not of a storage node: {0}")]
+    #[error("unexpected response from the storage node: {0}")]
     Strange(#[from] serde_json::Error),
     #[error("cannot generate a random backup id: {0}")]
     Random(io::Error),
@@ -354,8 +354,11 @@ impl Outcome {
     pub(crate) fn fault(&self, order: &SnapshotOrder) -> Option<String> {
         match (self, order) {
             (Self::Listed(listed), _) if listed.unknown.is_empty() => None,
-            (Self::Listed(listed), _) => Some(format!("{} members gave no list", listed.unknown.len())),
-            (Self::Done(done), SnapshotOrder::Create(_)) => done.fault("made").or_else(|| done.mismatch()),
+            (Self::Listed(listed), _) => Some(format!(
+                "{} storage nodes did not return their list of snapshots",
+                listed.unknown.len()
+            )),
+            (Self::Done(done), SnapshotOrder::Create(_)) => done.fault("created").or_else(|| done.mismatch()),
             (Self::Done(done), _) => done.fault("deleted"),
         }
     }
@@ -376,7 +379,7 @@ impl Done {
             return None;
         }
         let cause = if self.lagging.is_empty() {
-            format!("the cluster has changed during each of {ATTEMPTS} attempts")
+            format!("the cluster state changed during each of {ATTEMPTS} attempts")
         } else {
             format!(
                 "{} did not receive the latest cluster state during {ATTEMPTS} attempts (check the connection to the other \
@@ -385,14 +388,19 @@ impl Done {
             )
         };
         Some(format!(
-            "{cause}, and the snapshots do not fit together: vtctl snapshot delete {} --yes, and make another one",
+            "{cause}, so the snapshots cannot be restored together. Run `vtctl snapshot delete {} --yes`, then create a new one",
             self.snapshot
         ))
     }
 
     fn fault(&self, verb: &str) -> Option<String> {
         let (all, failed) = (self.members.len(), self.failed());
-        (failed > 0).then(|| format!("{} was not {verb} on {failed} of {all} members", self.snapshot))
+        (failed > 0).then(|| {
+            format!(
+                "snapshot {} was not {verb} on {failed} of {all} storage nodes",
+                self.snapshot
+            )
+        })
     }
 }
 
@@ -430,9 +438,9 @@ mod tests {
     fn a_snapshot_is_good_when_all_members_made_it_of_one_version() {
         assert_eq!(fault(vec![(member("a"), made(7)), (member("b"), made(7))]), None);
         let changed = fault(vec![(member("a"), made(7)), (member("b"), made(8))]).unwrap();
-        assert!(changed.contains("do not fit together"), "{changed}");
+        assert!(changed.contains("cannot be restored together"), "{changed}");
         let lacking = fault(vec![(member("a"), made(7)), (member("b"), away("b:1"))]).unwrap();
-        assert_eq!(lacking, "monday was not made on 1 of 2 members");
+        assert_eq!(lacking, "snapshot monday was not created on 1 of 2 storage nodes");
     }
 
     type Answer = Result<String, AskError>;
@@ -504,7 +512,10 @@ mod tests {
     #[test]
     fn a_member_that_was_not_prepared_fails_the_backup() {
         let (done, _) = create_with(|| away("b:1"), Vec::new());
-        assert_eq!(done.fault("made").unwrap(), "monday was not made on 1 of 2 members");
+        assert_eq!(
+            done.fault("created").unwrap(),
+            "snapshot monday was not created on 1 of 2 storage nodes"
+        );
     }
 
     #[test]
@@ -513,7 +524,7 @@ mod tests {
         assert!(done.is_of_one_version() && deletions(&requests) == 2, "{requests:?}");
         let (done, requests) = create_with(prepared, (1..).take(ATTEMPTS).map(made).collect());
         assert_eq!(deletions(&requests), ATTEMPTS - 1);
-        assert!(done.mismatch().unwrap().starts_with("the cluster has changed"));
+        assert!(done.mismatch().unwrap().starts_with("the cluster state changed"));
         // The member may have refused because it has an earlier snapshot of that name.
         let (done, requests) = create_with(prepared, vec![away("b:1")]);
         assert_eq!((done.failed(), deletions(&requests)), (1, 0));

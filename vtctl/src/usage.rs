@@ -3,9 +3,9 @@
 use super::ask::{self, AskError, escaped};
 use super::connection::Caller;
 use super::table::render_rows;
+use super::tenant::TenantRef;
 use clap::Args;
 use common::date::Date;
-use common::ids::TenantId;
 use hyper::Method;
 use serde::Deserialize;
 use std::time::Duration;
@@ -15,25 +15,25 @@ const PATIENCE: Duration = Duration::from_secs(600);
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UsageArguments {
-    /// tenant, service, operation, key (what each attribute takes), or the name of an attribute, such as team
+    /// Group by tenant, service, operation, key (the size of each attribute), or an attribute name such as team
     #[arg(default_value = "tenant")]
     by: String,
-    /// Whose spans, such as 1:0. Default: the user's own tenant, or 0:0
+    /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
-    tenant: Option<TenantId>,
+    pub(crate) tenant: Option<TenantRef>,
     /// Only spans with this value, such as service=shop. May be repeated
     #[arg(long = "where", value_name = "NAME=VALUE")]
     conditions: Vec<String>,
-    /// Only spans that start at this time or later: such as 2026-12-20 or 2026-12-20T08:00:00Z, or seconds since 1970
+    /// Only spans that start at or after this time: 2026-12-20, 2026-12-20T08:00:00Z, or Unix seconds
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
-    /// The same, before this time
+    /// Only spans that start before this time
     #[arg(long, value_name = "TIME")]
     end: Option<String>,
-    /// Also show the bytes of each hour or day: 1h, 1d
+    /// Also show the bytes per hour (1h) or per day (1d)
     #[arg(long, value_name = "PERIOD")]
     step: Option<String>,
-    /// How many rows to show. The others are added up
+    /// Number of rows to show. The rest are summed in one row
     #[arg(long, default_value = "20", value_name = "NUMBER")]
     limit: String,
 }
@@ -43,15 +43,12 @@ pub(crate) struct UsageArguments {
 pub(crate) enum UsageError {
     #[error(transparent)]
     Ask(#[from] AskError),
-    #[error("{0}. --addr has to name a vtselect or a vtsingle of a release that tells usage")]
+    #[error("{0}. This command needs a running vtselect or vtsingle of a release that reports usage")]
     WrongNode(AskError),
 }
 
 /// The answer of the first node that gives one.
 pub(crate) async fn ask(caller: &Caller, addrs: &[String], arguments: &UsageArguments) -> Result<String, UsageError> {
-    if let Some(tenant) = arguments.tenant {
-        caller.set_tenant(tenant);
-    }
     let (path, mut failed) = (arguments.path(), AskError::NoAddress);
     for addr in addrs {
         match ask::of(caller, addr, Method::GET, &path, "", PATIENCE).await {
@@ -163,11 +160,11 @@ impl Report {
         }
         if let Some(spans @ 1..) = self.total.spans_in_log {
             tables.push(format!(
-                "Spans that are only in the log and have no bytes here yet: {spans}\n"
+                "Spans that are only in the WAL and not yet included in the bytes: {spans}\n"
             ));
         }
         if self.partial {
-            tables.push("A storage node did not answer: what it holds is missing.\n".to_owned());
+            tables.push("A storage node did not respond, so its data is not included.\n".to_owned());
         }
         tables.join("\n")
     }

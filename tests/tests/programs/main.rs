@@ -32,6 +32,7 @@ mod silences;
 mod tenants;
 mod tls;
 mod too_many_open_files;
+mod vtctl_addresses;
 mod weights;
 
 use serde_json::Value;

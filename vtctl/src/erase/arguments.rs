@@ -1,44 +1,44 @@
 //! `vtctl erase` as it is typed.
 
+use crate::tenant::TenantRef;
 use clap::{Args, Subcommand};
-use common::ids::TenantId;
 use std::path::PathBuf;
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct EraseArguments {
     #[command(subcommand)]
     pub(super) action: Action,
-    /// Whose spans, such as 1:0. Default: the user's own tenant, or 0:0
+    /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
     #[arg(long, global = true, value_name = "TENANT")]
-    pub(super) tenant: Option<TenantId>,
+    pub(crate) tenant: Option<TenantRef>,
 }
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(super) enum Action {
-    /// Erase whole traces that have a matching span, and what comes of them later
+    /// Erase whole traces that have a matching span, including spans that arrive later
     Traces(Choice),
-    /// Erase the matching spans. The other spans of their traces stay
+    /// Erase the matching spans. The other spans of their traces are kept
     Spans(Choice),
-    /// Take one attribute out of the matching spans
+    /// Erase one attribute from the matching spans
     Attribute {
-        /// Such as user.email
+        /// Attribute key, such as user.email
         key: String,
-        /// What has it. Default: span
+        /// Where the attribute is set. Default: span
         #[arg(long, value_parser = ["span", "resource", "scope", "event", "link"])]
         level: Option<String>,
         #[command(flatten)]
         choice: Choice,
     },
-    /// List the tenant's orders: who, when, why and how many
+    /// List the tenant's erasure requests with their number, time, user, reason, size and state
     List,
-    /// Show an order, and how far each node is
+    /// Show an erasure request and the progress of each node: erasing, done or away (down)
     Show { number: u64 },
-    /// Take the spans of an order again when they are sent. Brings nothing back. Needs --yes
+    /// Remove a request's tombstones, so that its spans are accepted again. Restores nothing. Needs --yes
     Withdraw { number: u64 },
-    /// Write the ids that an order names to a new file, to order it again after a backup is restored
+    /// Write a request's ids to a new file, to reapply it after a backup is restored
     Export { number: u64, file: PathBuf },
-    /// Order what an exported file names. Needs --yes
-    Again { file: PathBuf },
+    /// Erase the data listed in a file from `vtctl erase export`. Needs --yes
+    Reapply { file: PathBuf },
 }
 
 /// Which spans.
@@ -46,16 +46,16 @@ pub(super) enum Action {
 pub(super) struct Choice {
     #[command(flatten)]
     pub(super) filter: Filter,
-    /// Only where a span that starts at this time or later matches: seconds since 1970, or such as 2026-12-20T08:00:00Z
+    /// Match only spans that start at or after this time: 2026-12-20T08:00:00Z, or Unix seconds
     #[arg(long, value_name = "TIME")]
     pub(super) start: Option<String>,
-    /// The same, at this time or earlier
+    /// Match only spans that start at or before this time
     #[arg(long, value_name = "TIME")]
     pub(super) end: Option<String>,
-    /// Why, for the audit record. It is kept: do not name what is to be erased
+    /// Reason for the audit record. It is stored, so do not include the data to be erased
     #[arg(long, value_name = "TEXT")]
     pub(super) reason: Option<String>,
-    /// With --yes: the number that the command has counted without it. Nothing is erased if it is another now
+    /// With --yes: the count that the command printed without --yes. Nothing is erased if the count has changed
     #[arg(long, value_name = "NUMBER")]
     pub(super) count: Option<u64>,
     /// With --yes: first write the spans to this new file, in OTLP/JSON
@@ -66,13 +66,13 @@ pub(super) struct Choice {
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 #[group(required = true, multiple = false)]
 pub(super) struct Filter {
-    /// A search in TraceQL. With -, it is read from the standard input, and stays out of the shell's history
+    /// TraceQL query. With -, it is read from the standard input, which keeps it out of the shell history
     #[arg(long, value_name = "QUERY")]
     pub(super) traceql: Option<String>,
-    /// A filter in LogsQL, or -
+    /// LogsQL filter, or - for the standard input
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
     pub(super) logsql: Option<String>,
-    /// Trace ids, separated by commas, or -
+    /// Comma-separated trace ids, or - for the standard input
     #[arg(long, value_name = "IDS")]
     pub(super) trace: Option<String>,
 }

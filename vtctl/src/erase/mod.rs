@@ -7,6 +7,7 @@ pub(crate) use arguments::EraseArguments;
 
 use super::ask::{self, AskError, escaped};
 use super::connection::Caller;
+use super::tenant::TenantRef;
 use arguments::{Action, Choice};
 use common::erasure::{BadList, ErasureList};
 use hyper::Method;
@@ -35,7 +36,7 @@ const ENTRIES_PER_ORDER: usize = 8_000;
 pub(crate) enum EraseError {
     #[error(transparent)]
     Ask(#[from] AskError),
-    #[error("{0}. --addr has to name a vtselect or a vtsingle of a release that can erase")]
+    #[error("{0}. This command needs a vtselect or vtsingle of a release that supports erasure")]
     WrongNode(AskError),
     #[error("{0}\nNothing was changed. Run again with {1}.")]
     NotSure(&'static str, String),
@@ -45,7 +46,7 @@ pub(crate) enum EraseError {
     File(PathBuf, io::Error),
     #[error(transparent)]
     List(#[from] BadList),
-    #[error("the answer is not what was expected: {0}")]
+    #[error("unexpected response: {0}")]
     Answer(#[from] serde_json::Error),
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -62,9 +63,6 @@ pub(crate) struct Erasing<'a, W> {
 
 impl<W: Write> Erasing<'_, W> {
     pub(crate) async fn run(mut self, arguments: &EraseArguments) -> Result<(), EraseError> {
-        if let Some(tenant) = arguments.tenant {
-            self.caller.set_tenant(tenant);
-        }
         match &arguments.action {
             Action::Traces(choice) => self.erase(form(choice, [("what", Some("traces"))])?, choice).await,
             Action::Spans(choice) => self.erase(form(choice, [("what", Some("spans"))])?, choice).await,
@@ -80,10 +78,12 @@ impl<W: Write> Erasing<'_, W> {
             Action::Show { number } => self.show(*number).await,
             Action::Withdraw { number } => self.withdraw(*number).await,
             Action::Export { number, file } => write_new(file, &self.get(&format!("/{number}/list")).await?),
-            Action::Again { file } => {
+            Action::Reapply { file } => {
                 let text = std::fs::read(file).map_err(|error| EraseError::File(file.clone(), error))?;
                 let list = ErasureList::parse(&text)?;
-                self.caller.set_tenant(arguments.tenant.unwrap_or(list.tenant()));
+                if arguments.tenant.is_none() {
+                    self.caller.set_tenant(Some(TenantRef::Id(list.tenant())));
+                }
                 self.again(&list).await
             }
         }
@@ -133,7 +133,7 @@ impl<W: Write> Erasing<'_, W> {
         let Orders { orders } = serde_json::from_str(&answer)?;
         match self.json {
             true => writeln!(self.out, "{answer}")?,
-            false if orders.is_empty() => writeln!(self.out, "This tenant has no orders to erase.")?,
+            false if orders.is_empty() => writeln!(self.out, "This tenant has no erasure requests.")?,
             false => orders
                 .iter()
                 .try_for_each(|of| writeln!(self.out, "{}", of.summary()))?,
@@ -151,10 +151,10 @@ impl<W: Write> Erasing<'_, W> {
             return match choice.count {
                 None | Some(0) if count == 0 => Ok(()),
                 Some(given) if given != count => Err(EraseError::Other(format!(
-                    "the count is {count} now, not {given}. Nothing was changed"
+                    "the count is now {count}, not {given}. Nothing was changed"
                 ))),
                 _ => Err(EraseError::NotSure(
-                    "What is erased cannot be brought back, unless you keep it with --save FILE.",
+                    "Erased data cannot be restored. To keep a copy, add --save FILE.",
                     format!("--count {count} --yes"),
                 )),
             };
@@ -172,7 +172,7 @@ impl<W: Write> Erasing<'_, W> {
         let mut record: Record = serde_json::from_str(&answer)?;
         let number = record.number;
         say(&format!(
-            "Order {number} is given. It goes on if you stop here: `vtctl erase show {number}`."
+            "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
         ));
         let (mut told, mut heard) = (Vec::new(), Instant::now());
         while !record.is_done() && !record.needs_takeover() {
@@ -191,7 +191,9 @@ impl<W: Write> Erasing<'_, W> {
         }
         self.print::<Record>(&answer)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {
-            Some(node) => Err(EraseError::Other(format!("no query finds it any more, but see {node}"))),
+            Some(node) => Err(EraseError::Other(format!(
+                "queries no longer return the data, but a node reported an error: {node}"
+            ))),
             None => Ok(()),
         }
     }
@@ -199,7 +201,8 @@ impl<W: Write> Erasing<'_, W> {
     async fn withdraw(&mut self, number: u64) -> Result<(), EraseError> {
         if !self.yes {
             self.show(number).await?;
-            let effect = "These spans will be stored again if they are sent again. The order's list is deleted.";
+            let effect =
+                "These spans will be stored again if they are sent again. The request's list of ids will be deleted.";
             return Err(EraseError::NotSure(effect, "--yes".to_owned()));
         }
         self.print::<Record>(&self.post(&format!("/{number}/withdraw"), "").await?)
@@ -210,9 +213,12 @@ impl<W: Write> Erasing<'_, W> {
         if !self.yes {
             let (entries, traces, tenant) = (list.len(), list.traces().len(), list.tenant());
             say(&format!(
-                "The file has {entries} entries, of {traces} traces of tenant {tenant}."
+                "The file has {entries} entries for {traces} traces of tenant {tenant}."
             ));
-            return Err(EraseError::NotSure("What it names will be erased.", "--yes".to_owned()));
+            return Err(EraseError::NotSure(
+                "The data listed in the file will be erased.",
+                "--yes".to_owned(),
+            ));
         }
         self.orders().await?;
         // All are given first: nodes carry out together what they find.

@@ -77,7 +77,7 @@ impl Display for Numbers {
         }
         match (&self.first_day, &self.last_day) {
             (Some(first), Some(last)) if first != last => write!(f, ", from {first} to {last}"),
-            (Some(day), _) => write!(f, ", of {day}"),
+            (Some(day), _) => write!(f, ", on {day}"),
             _ => Ok(()),
         }
     }
@@ -87,7 +87,7 @@ fn write_snapshots(f: &mut fmt::Formatter<'_>, snapshots: &[Snapshot]) -> fmt::R
     if !snapshots.is_empty() {
         writeln!(
             f,
-            "These snapshots may hold it, and are not changed; nor are copies of them:"
+            "These snapshots may contain the data. Neither they nor their copies are changed:"
         )?;
     }
     snapshots
@@ -98,22 +98,22 @@ fn write_snapshots(f: &mut fmt::Formatter<'_>, snapshots: &[Snapshot]) -> fmt::R
 impl Display for Counted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.numbers.count == 0 {
-            return writeln!(f, "Nothing that is stored matches.");
+            return writeln!(f, "No stored data matches.");
         }
-        writeln!(f, "Found {}. Among the traces:", self.numbers)?;
+        writeln!(f, "Found {}. Example traces:", self.numbers)?;
         self.examples.iter().try_for_each(|id| writeln!(f, "  {id}"))?;
         for node in &self.away {
             writeln!(
                 f,
-                "{node} is away: it erases when it is back, before it answers queries."
+                "{node} is down. It will erase the data when it returns, before it serves queries."
             )?;
         }
         if let Some(bucket) = &self.bucket {
             writeln!(
                 f,
-                "Some of it is in the bucket {bucket}. Its objects there are written anew, and the old ones deleted. If the bucket has \
-                 versioning, soft delete, object lock or replication, it keeps the old ones: vt cannot see that. After a restore, they \
-                 stay until `vtctl bucket take-over`."
+                "Some of the data is in the bucket {bucket}. The affected objects are rewritten, and the old ones are deleted. If the \
+                 bucket has versioning, soft delete, object lock or replication, it keeps the old objects, and vt cannot detect \
+                 that. After a restore, they remain until you run `vtctl bucket take-over`."
             )?;
         }
         write_snapshots(f, &self.snapshots)
@@ -146,13 +146,13 @@ impl Record {
         let away = self.nodes.iter().filter(|node| node.state == "away");
         let away: Vec<&str> = away.map(|node| node.node.as_str()).collect();
         let state = match self.doors.as_str() {
-            "closed" if self.is_done() && !away.is_empty() => format!("done, but for {}", away.join(", ")),
+            "closed" if self.is_done() && !away.is_empty() => format!("done, except on {}", away.join(", ")),
             "closed" if self.needs_takeover() => "incomplete until `vtctl bucket take-over`".to_owned(),
             "closed" => self.state.clone(),
             ended => format!("done, {ended}"),
         };
         let (number, at, numbers) = (self.number, &self.ordered_at, &self.numbers);
-        format!("Order {number}, {at}{by}{reason}: {numbers}: {state}")
+        format!("Request {number}, {at}{by}{reason}: {numbers}: {state}")
     }
 }
 
@@ -169,7 +169,7 @@ impl Display for Node {
         write!(f, "{}: {}", self.node, self.state)?;
         match self.state.as_str() {
             "erasing" if self.blocks > 0 => write!(f, ", {} of {}", self.blocks_done, some(self.blocks, "block"))?,
-            "away" => write!(f, "; it erases when it is back, before it answers queries")?,
+            "away" => write!(f, "; it will erase the data when it returns, before it serves queries")?,
             _ => {}
         }
         self.error.iter().try_for_each(|error| write!(f, " ({error})"))

@@ -7,6 +7,7 @@ mod pieces;
 
 use super::ask::AskError;
 use super::connection::Caller;
+use super::tenant::TenantRef;
 use clap::{Args, ValueEnum};
 use common::date::Date;
 use common::ids::TenantId;
@@ -25,20 +26,21 @@ const QUIET: Duration = Duration::from_secs(10);
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ExportArguments {
-    /// A day in UTC, such as 2026-12-20, or the first and the last of several, as 2026-12-01..2026-12-20
+    /// A UTC day such as 2026-12-20, or an inclusive range such as 2026-12-01..2026-12-20
     #[arg(value_parser = days, value_name = "DAY")]
     days: (Date, Date),
+    /// File format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    /// Where the files go, one for each day
+    /// Output directory
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     out: PathBuf,
-    /// Only spans that match a filter in TraceQL, such as '{ resource.service.name = "cart" }'
+    /// Only spans that match this TraceQL filter, such as '{ resource.service.name = "cart" }'
     #[arg(long, value_name = "FILTER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     traceql: Option<String>,
-    /// Whose spans, such as 1:0. Default: the user's own tenant, or 0:0
+    /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
     #[arg(long, value_name = "TENANT")]
-    tenant: Option<TenantId>,
+    pub(crate) tenant: Option<TenantRef>,
 }
 
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -46,7 +48,7 @@ enum Format {
     /// A table with a row for each span, for DuckDB, Spark or pandas
     #[default]
     Parquet,
-    /// Lines of OTLP/JSON, with all that was sent. Each is a request that any trace store takes
+    /// OTLP/JSON lines with all span data. Each line is a request that any OTLP backend accepts
     Otlp,
 }
 
@@ -55,15 +57,15 @@ enum Format {
 pub(crate) enum ExportError {
     #[error(transparent)]
     Ask(#[from] AskError),
-    #[error("{0}. --addr has to name a vtselect or a vtsingle of a release that can export")]
+    #[error("{0}. This command needs a vtselect or vtsingle of a release that supports export")]
     WrongNode(AskError),
-    #[error("the answer is not OTLP: {0}")]
+    #[error("the response is not valid OTLP: {0}")]
     Answer(#[from] WireError),
     #[error("{0:?}: {1}")]
     File(PathBuf, io::Error),
-    #[error("{0:?} is there already. Move it away, or name other days or another folder")]
+    #[error("{0:?} already exists. Move it, or choose other days or another --out directory")]
     Exists(PathBuf),
-    #[error("no span was found, and no file written. Are day, --tenant and filter right? Days are in UTC")]
+    #[error("no span was found, so no file was written. Check the days (UTC), --tenant and --traceql")]
     Nothing,
 }
 
@@ -92,8 +94,8 @@ fn days(text: &str) -> Result<(Date, Date), String> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
     let day = |text: &str| text.parse::<Date>().map_err(|error| error.to_string());
     match (day(first)?, day(last)?) {
-        (first, last) if first > last => Err(format!("{first} lies after {last}")),
-        (_, last) if last > pieces::LAST_DAY => Err(format!("{last} lies after {}", pieces::LAST_DAY)),
+        (first, last) if first > last => Err(format!("{first} is after {last}")),
+        (_, last) if last > pieces::LAST_DAY => Err(format!("{last} is after {}", pieces::LAST_DAY)),
         days => Ok(days),
     }
 }
@@ -102,20 +104,26 @@ fn days(text: &str) -> Result<(Date, Date), String> {
 ///
 /// # Errors
 /// At the first day that fails. The files of the days before it are whole.
-pub(crate) async fn run(caller: &Caller, addrs: &[String], wanted: &ExportArguments) -> Result<Exported, ExportError> {
-    if let Some(tenant) = wanted.tenant {
-        caller.set_tenant(tenant);
-    }
+pub(crate) async fn run(
+    caller: &Caller,
+    addrs: &[String],
+    wanted: &ExportArguments,
+    tenant: Option<TenantId>,
+) -> Result<Exported, ExportError> {
     let days = (wanted.days.0.0..=wanted.days.1.0).map(Date);
     // Before hours of work.
-    if let Some(path) = days.clone().map(|day| wanted.path(day)).find(|path| path.exists()) {
+    if let Some(path) = days
+        .clone()
+        .map(|day| wanted.path(tenant, day))
+        .find(|path| path.exists())
+    {
         return Err(ExportError::Exists(path));
     }
     fs::create_dir_all(&wanted.out).map_err(|error| ExportError::File(wanted.out.clone(), error))?;
     let mut files = Vec::new();
     for day in days {
         let pieces = Pieces::new(caller, addrs, day, wanted.traceql.as_deref());
-        files.extend(write_day(pieces, wanted.format, &wanted.path(day)).await?);
+        files.extend(write_day(pieces, wanted.format, &wanted.path(tenant, day)).await?);
     }
     match files.is_empty() {
         true => Err(ExportError::Nothing),
@@ -124,8 +132,8 @@ pub(crate) async fn run(caller: &Caller, addrs: &[String], wanted: &ExportArgume
 }
 
 impl ExportArguments {
-    fn path(&self, day: Date) -> PathBuf {
-        let tenant = self.tenant.map(|id| format!("{}-{}-", id.account(), id.project()));
+    fn path(&self, tenant: Option<TenantId>, day: Date) -> PathBuf {
+        let tenant = tenant.map(|id| format!("{}-{}-", id.account(), id.project()));
         let ending = match self.format {
             Format::Parquet => "parquet",
             Format::Otlp => "jsonl",
@@ -167,7 +175,7 @@ async fn fill(file: File, mut pieces: Pieces<'_>, format: Format, path: &Path) -
         writer.add(piece).map_err(named)?;
         if said.elapsed() >= QUIET {
             // The export goes on whether anybody reads this or not.
-            let _ = writeln!(io::stderr(), "{spans} spans before {}", pieces.reached());
+            let _ = writeln!(io::stderr(), "Exported {spans} spans, up to {}", pieces.reached());
             said = Instant::now();
         }
     }

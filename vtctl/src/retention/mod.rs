@@ -1,9 +1,10 @@
-//! `vtctl retention`: shows keep rules and what has become of days, tries a file of rules on stored spans, and gives orders.
+//! `vtctl downsampling`: shows keep rules and what has become of days, tries a file of rules on stored spans, and gives orders.
 
 mod told;
 
 use super::ask::{self, AskError};
 use super::connection::Caller;
+use super::output_help;
 use clap::{Args, Subcommand};
 use common::date::Date;
 use hyper::Method;
@@ -29,42 +30,49 @@ pub(crate) struct RetentionArguments {
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 enum RetentionAction {
-    /// Show which days are whole, thinned or in the bucket, and what they cost. This is the default
+    /// List the partitions with their state, size and cost. This is the default
+    #[command(after_long_help = output_help::DOWNSAMPLING)]
     Show,
-    /// Print the file of the rules that hold, to edit it
+    /// Print the current rules file, for editing
     Rules,
-    /// Say what the rules of a file would keep and save of a stored day. Changes nothing
+    /// Show what a rules file would keep and delete in one stored partition. Changes nothing
+    #[command(after_long_help = output_help::DOWNSAMPLING_TRY)]
     Try {
-        /// In TOML: see docs/data/downsampling.md
+        /// Rules file in TOML. See docs/data/downsampling.md
         file: PathBuf,
-        /// Such as 2026-12-20. Default: the newest whole day that is over
+        /// Partition to try the rules on, such as 2026-12-20. Default: the newest past day that is not downsampled
         #[arg(long, value_name = "DAY")]
         day: Option<Date>,
     },
-    /// Try the rules of a file, and thin days by them from now on. Needs --yes
+    /// Try a rules file, then use it to downsample partitions from now on. Needs --yes
+    #[command(after_long_help = output_help::DOWNSAMPLING_TRY)]
     Set {
+        /// Rules file in TOML. See docs/data/downsampling.md
         file: PathBuf,
-        /// The day to try them on
+        /// Partition to try the rules on
         #[arg(long, value_name = "DAY")]
         day: Option<Date>,
-        /// With --yes: do not try them first, and so set them whatever a trial would warn of
+        /// With --yes: set the rules without trying them first, and so without any warnings
         #[arg(long)]
         force: bool,
     },
-    /// Thin no more days. Needs --yes
+    /// Stop downsampling further partitions. Needs --yes
     Off,
-    /// Make a day whole again that was thinned within the last --retention.binPeriod
+    /// Restore the full copy of a partition that was downsampled within the last --retention.binPeriod
     Undo {
-        /// Such as 2026-12-20, or all
+        /// Partition such as 2026-12-20, or `all`
         day: Days,
     },
-    /// Thin a day again that was undone, by the rules that hold now. Needs --yes
+    /// Downsample a partition again after `undo`, with the current rules. Needs --yes
     Redo {
-        /// Such as 2026-12-20, or all
+        /// Partition such as 2026-12-20, or `all`
         day: Days,
     },
-    /// Delete now what thinning did not keep of a day, to free the disk. Needs --yes
-    Confirm { day: Date },
+    /// Delete the full copy of a downsampled partition now, to free disk space. This cannot be undone. Needs --yes
+    Confirm {
+        /// Partition such as 2026-12-20
+        day: Date,
+    },
 }
 
 /// One day, or all that an order can be given for.
@@ -93,15 +101,15 @@ impl Days {
 pub(crate) enum RetentionError {
     #[error(transparent)]
     Ask(#[from] AskError),
-    #[error("{0}. --addr has to name a vtselect or a vtsingle of a release that has keep rules")]
+    #[error("{0}. This command needs a running vtselect or vtsingle of a release that supports downsampling")]
     WrongNode(AskError),
     #[error("{0}\nNothing was changed. Run again with {1}.")]
     NotSure(String, &'static str),
-    #[error("there are no keep rules")]
+    #[error("no retention rules are set")]
     NoRules,
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, String),
-    #[error("the answer is not what was expected: {0}")]
+    #[error("unexpected response: {0}")]
     Answer(#[from] serde_json::Error),
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -201,7 +209,7 @@ impl<W: Write> Retaining<'_, W> {
         ordered.map_err(|error| match error {
             RetentionError::NotSure(effect, _) if is_doubted => RetentionError::NotSure(
                 effect,
-                "--yes once the warnings are gone, or with --yes --force if you mean it so",
+                "--yes after you have fixed the warnings, or with --yes --force to ignore them",
             ),
             other => other.in_file(file),
         })

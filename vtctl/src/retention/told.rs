@@ -57,13 +57,16 @@ impl Display for Overview {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.rules {
             Some(rules) => writeln!(f, "{rules}")?,
-            None => writeln!(f, "There are no keep rules: no day is thinned.")?,
+            None => writeln!(f, "No retention rules are set, so no partition is downsampled.")?,
         }
         if let Some(BucketInUse { url, after_days }) = &self.bucket {
-            writeln!(f, "Days move to the bucket {after_days} days after their end ({url}).")?;
+            writeln!(
+                f,
+                "Partitions move to object storage {after_days} days after their end ({url})."
+            )?;
         }
         if let Some(day) = &self.closed_before {
-            writeln!(f, "Days before {day} take no more spans.")?;
+            writeln!(f, "Partitions before {day} are read-only.")?;
         }
         let all = || self.days.iter().chain(&self.kinds).chain([&self.total]);
         let has_costs = all().any(|row| row.monthly_cost.is_some());
@@ -75,7 +78,7 @@ impl Display for Overview {
         let rows = std::iter::once(head).chain(all().map(|row| row.cells(has_costs)));
         write!(f, "\n{}", text_of(&rows.collect::<Vec<_>>()))?;
         for node in &self.silent {
-            writeln!(f, "warning: {node} does not answer: what it holds is missing here")?;
+            writeln!(f, "warning: {node} did not respond, so its data is not included")?;
         }
         let mut warnings = self.warnings.iter();
         warnings.try_for_each(|Warning { text, runbook }| {
@@ -93,7 +96,7 @@ impl Display for RulesInForce {
         };
         write!(
             f,
-            "Days are thinned {} days after their end. Rules: {names}. ",
+            "Partitions are downsampled {} days after their end. Rules: {names}. ",
             self.full_days
         )?;
         match self.one_in {
@@ -118,7 +121,7 @@ impl DaysRow {
         let spans = self.spans.to_string();
         let mut cells = vec![label, kept, spans, size(self.disk_bytes), size(self.bucket_bytes)];
         cells.extend(has_costs.then(|| self.monthly_cost.map_or_else(|| "?".to_owned(), money)));
-        let before = self.spans_before.map(|spans| format!("thinned from {spans} spans"));
+        let before = self.spans_before.map(|spans| format!("downsampled from {spans} spans"));
         let undo = self
             .undo_until
             .map(|until| format!("can be undone until {}", minute(until)));

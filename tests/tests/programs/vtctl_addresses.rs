@@ -1,0 +1,120 @@
+//! `vtctl` with the address of any component, with tenant names, and the help for its output.
+
+use crate::flag;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use tests::cluster::Layout;
+use tests::process::{Options, Program};
+use tests::vtctl::{vtctl, vtctl_json};
+
+const TENANTS: &str = "[[tenant]]\nid = \"5:0\"\nnames = [\"shop\", \"cart\"]\n";
+
+#[track_caller]
+fn assert_fails(arguments: &[&str], expected: &str) {
+    let done = vtctl(arguments, &[]);
+    assert_eq!(done.status.code(), Some(1), "{done:?}");
+    assert!(done.stderr.contains(expected) && done.stdout.is_empty(), "{done:?}");
+}
+
+#[test]
+fn any_component_leads_to_the_node_that_serves_a_command() {
+    let dir = tempfile::tempdir().unwrap();
+    let tenants = dir.path().join("tenants.toml");
+    std::fs::write(&tenants, TENANTS).unwrap();
+    let layout = Layout {
+        storage: 1,
+        select_flags: vec![flag("tenant.config", &tenants)],
+        ..Layout::default()
+    };
+    let mut cluster = layout.replication_factor(1).start();
+    let storage = cluster.storage[0].http_addr().to_string();
+    let insert = cluster.insert[0].http_addr().to_string();
+    let select = cluster.select[0].http_addr().to_string();
+
+    for addr in [&storage, &insert, &select] {
+        assert_eq!(vtctl_json(&["members", "--addr", addr])["members"][0]["addr"], storage);
+        assert!(vtctl_json(&["queries", "--addr", addr])["queries"].is_array());
+    }
+    let snapshot = vtctl_json(&["snapshot", "create", "monday", "--addr", &select]);
+    assert_eq!(snapshot["members"][0]["addr"], storage);
+    assert_fails(&["get", "/cluster/members", "--addr", &select], "status 404");
+
+    // A storage node without --selectNode, like one of an earlier release, knows no select node.
+    assert_fails(&["erase", "list", "--addr", &insert], "--selectNode");
+    vtctl_json(&["erase", "list", "--addr", &format!("{storage},{select}")]);
+
+    let set_quota = ["tenants", "shop", "max_bytes=1GiB", "--yes", "--addr", select.as_str()];
+    cluster.wait("the quota is set", || vtctl(&set_quota, &[]).status.success());
+    let listed = vtctl_json(&["tenants", "--addr", &insert]);
+    assert_eq!(listed["tenants"][0]["tenant_id"], "5:0");
+    assert_fails(
+        &["tenants", "bank", "max_bytes=1GiB", "--addr", &select],
+        "cannot look up the tenant \"bank\"",
+    );
+
+    cluster.storage[0].kill();
+    assert_fails(&["status", "--addr", &select], &storage);
+    cluster.storage[0].start_again_with_flag(format!("--selectNode={select}"));
+    cluster.wait_in_sync();
+    for addr in [&storage, &insert] {
+        cluster.wait("the select node has reconnected", || {
+            let done = vtctl(&["usage", "service", "--tenant", "cart", "--json", "--addr", addr], &[]);
+            assert!(done.stderr.contains(&format!("Using {select}")), "{done:?}");
+            done.status.success() && done.stdout.contains("\"tenant\":\"5:0\"")
+        });
+    }
+}
+
+/// Such a node ignores a name in a request, and would erase spans of tenant 0:0.
+#[test]
+fn a_tenant_name_is_an_error_on_a_node_without_names() {
+    let node = Options::of(Program::Single).start();
+    let addr = node.http_addr().to_string();
+    assert_fails(
+        &[
+            "erase",
+            "traces",
+            "--traceql",
+            "{}",
+            "--tenant",
+            "shop",
+            "--addr",
+            &addr,
+        ],
+        "--tenant.config",
+    );
+}
+
+/// Includes the names of nested fields.
+fn collect_field_names(value: &Value, names: &mut BTreeSet<String>) {
+    match value {
+        Value::Object(fields) => {
+            names.extend(fields.keys().cloned());
+            fields.values().for_each(|value| collect_field_names(value, names));
+        }
+        Value::Array(list) => list.iter().for_each(|value| collect_field_names(value, names)),
+        _ => {}
+    }
+}
+
+#[test]
+fn the_help_of_each_command_explains_its_output() {
+    let node = Options::of(Program::Storage).start();
+    let addr = node.http_addr().to_string();
+    for command in ["status", "members", "slots", "settings", "tenants", "transfers", "raft"] {
+        let mut output = vtctl_json(&[command, "--addr", &addr]);
+        // The help of `settings` explains the first, and the keys of the second are node ids.
+        for nested in ["/settings", "/matched"] {
+            if let Some(value) = output.pointer_mut(nested) {
+                *value = Value::Null;
+            }
+        }
+        let mut names = BTreeSet::new();
+        collect_field_names(&output, &mut names);
+        let help = vtctl(&[command, "--help"], &[]).stdout;
+        let (_, explanation) = help.split_once("\nOutput").expect("a section about the output");
+        let words: BTreeSet<&str> = explanation.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
+        names.retain(|name| !words.contains(name.as_str()));
+        assert!(names.is_empty(), "{command}: {names:?}");
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds nodes that serve a command, starting from whichever component `--addr` names.
+//!
+//! A node that lacks the command's API lists other nodes in `/flags`: insert and select nodes in `--storageNode`, and storage
+//! nodes in `--selectNode`. Any node that is not known to be the wrong component gets the command, and reports its own errors.
+
+use super::ask::{self, AskError};
+use super::connection::Caller;
+use hyper::{Method, Uri};
+use std::net::IpAddr;
+use std::time::Duration;
+
+/// Probes are served from memory.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The part of the HTTP API that a command uses. A vtsingle serves all of them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum NodeApi {
+    Storage,
+    Select,
+    /// Served by both storage and select nodes
+    RunningQueries,
+}
+
+impl NodeApi {
+    /// A cheap path of the API that needs no more permissions than its commands do. It is probed before `/flags`, because a
+    /// reverse proxy may send the two paths to different components.
+    fn probe_path(self) -> &'static str {
+        match self {
+            Self::Storage => "/cluster/settings",
+            Self::Select => "/select/ui/session",
+            Self::RunningQueries => "/internal/queries",
+        }
+    }
+
+    fn component(self) -> &'static str {
+        match self {
+            Self::Storage => "storage node",
+            Self::Select => "select node",
+            Self::RunningQueries => "select or storage node",
+        }
+    }
+
+    fn advice(self) -> &'static str {
+        match self {
+            Self::Storage | Self::RunningQueries => {
+                "Add the address of a running vtstorage (default port 10491) to --addr"
+            }
+            Self::Select => {
+                "Add the address of a running vtselect (default port 10471) to --addr, or start the storage nodes with \
+                 --selectNode=HOST:PORT if their release has that flag"
+            }
+        }
+    }
+}
+
+/// Where to send a command.
+#[derive(Debug)]
+pub(crate) struct NodeRoute {
+    /// To be tried in this order
+    pub(crate) addrs: Vec<String>,
+    /// The node that responded, if `--addr` does not name it
+    pub(crate) discovered: Option<String>,
+}
+
+/// `--addr` names other components, and they lead to no node that serves the command.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "this command needs a {}, and none was found through {}{}. {}",
+    .api.component(),
+    .others.join(", "),
+    describe_failures(.failures),
+    .api.advice()
+)]
+pub(crate) struct RoutingError {
+    api: NodeApi,
+    others: Vec<String>,
+    failures: Vec<AskError>,
+}
+
+fn describe_failures(failures: &[AskError]) -> String {
+    let failures: Vec<String> = failures.iter().map(|error| format!(" ({error})")).collect();
+    failures.concat()
+}
+
+enum ProbeResult {
+    /// It serves the API, or may do so
+    Usable,
+    /// With the addresses of the nodes that it names
+    OtherComponent(Vec<String>),
+    NoResponse(AskError),
+}
+
+/// Probes the `given` addresses, and then those that they name, until one is usable.
+pub(crate) async fn locate(caller: &Caller, given: &[String], api: NodeApi) -> Result<NodeRoute, RoutingError> {
+    let mut addrs = given.to_vec();
+    let mut others: Vec<String> = Vec::new();
+    let mut failures = Vec::new();
+    let mut index = 0;
+    while let Some(addr) = addrs.get(index).cloned() {
+        index += 1;
+        match probe(caller, &addr, api).await {
+            ProbeResult::Usable => {
+                addrs.retain(|candidate| !others.contains(candidate));
+                let discovered = (!given.contains(&addr)).then_some(addr);
+                return Ok(NodeRoute { addrs, discovered });
+            }
+            ProbeResult::OtherComponent(named) => {
+                others.push(addr);
+                for candidate in named {
+                    if !addrs.contains(&candidate) {
+                        addrs.push(candidate);
+                    }
+                }
+            }
+            ProbeResult::NoResponse(error) => failures.push(error),
+        }
+    }
+    if others.is_empty() {
+        // The command waits longer than a probe, and some commands need no node until they are confirmed.
+        return Ok(NodeRoute {
+            addrs,
+            discovered: None,
+        });
+    }
+    Err(RoutingError { api, others, failures })
+}
+
+async fn probe(caller: &Caller, addr: &str, api: NodeApi) -> ProbeResult {
+    match ask::of(caller, addr, Method::GET, api.probe_path(), "", PROBE_TIMEOUT).await {
+        Err(AskError::Refused { status: 404, .. }) => {}
+        Ok(_) | Err(AskError::Refused { .. }) => return ProbeResult::Usable,
+        Err(error) => return ProbeResult::NoResponse(error),
+    }
+    match ask::of(caller, addr, Method::GET, "/flags", "", PROBE_TIMEOUT).await {
+        Ok(flags) if is_other_component(&flags, api) => {
+            // Once TLS is in use, credentials are never sent without it.
+            let named = named_nodes(&flags).map(|node| caller.addr_of_member(&resolve_loopback(node, addr)));
+            ProbeResult::OtherComponent(named.collect())
+        }
+        _ => ProbeResult::Usable,
+    }
+}
+
+/// False for the right component of an earlier release, which may lack the probed path.
+fn is_other_component(flags: &str, api: NodeApi) -> bool {
+    let stores = flag_value(flags, "storageDataPath").is_some();
+    let selects = flag_value(flags, "search.maxTraces").is_some();
+    let is_vt = stores || flag_value(flags, "storageNode").is_some();
+    let serves = match api {
+        NodeApi::Storage => stores,
+        NodeApi::Select => selects,
+        NodeApi::RunningQueries => stores || selects,
+    };
+    is_vt && !serves
+}
+
+/// `/flags` has one line per flag: `-name="value" # source`.
+fn flag_value<'a>(flags: &'a str, name: &str) -> Option<&'a str> {
+    let prefix = format!("-{name}=\"");
+    let rest = flags.lines().find_map(|line| line.strip_prefix(prefix.as_str()))?;
+    rest.split('"').next()
+}
+
+/// The other nodes in a node's flags, as `host:port`.
+fn named_nodes(flags: &str) -> impl Iterator<Item = &str> {
+    let list = flag_value(flags, "storageNode").or_else(|| flag_value(flags, "selectNode"));
+    let addrs = list.unwrap_or_default().split(',');
+    addrs
+        .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'))
+        .filter(|addr| !addr.is_empty())
+}
+
+/// A loopback address in the flags of the node at `source` means that node's host. On this host it could be another cluster.
+fn resolve_loopback(addr: &str, source: &str) -> String {
+    match (addr.rsplit_once(':'), host_of(source)) {
+        (Some((host, port)), Some(source_host)) if is_loopback(host) && !is_loopback(&source_host) => {
+            format!("{source_host}:{port}")
+        }
+        _ => addr.to_owned(),
+    }
+}
+
+fn host_of(addr: &str) -> Option<String> {
+    let without_scheme = addr.split_once("://").map_or(addr, |(_, rest)| rest);
+    let authority: Uri = without_scheme.split('/').next()?.parse().ok()?;
+    authority.host().map(str::to_owned)
+}
+
+fn is_loopback(host: &str) -> bool {
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INSERT: &str = "-storageNode.tls=\"false\" # default\n-storageNode=\"s1:1, http://s2:1/\" # command line\n";
+    const SELECT: &str = "-search.maxTraces=\"9\" # default\n-storageNode=\"s1:1\" # command line\n";
+    const STORAGE: &str = "-selectNode=\"\" # default\n-storageDataPath=\"data\" # default\n";
+    const SINGLE: &str = "-search.maxTraces=\"9\" # default\n-storageDataPath=\"data\" # default\n";
+
+    #[test]
+    fn flags_identify_the_component() {
+        let apis = [NodeApi::Storage, NodeApi::Select, NodeApi::RunningQueries];
+        for (flags, expected) in [
+            (INSERT, [true, true, true]),
+            (SELECT, [true, false, false]),
+            (STORAGE, [false, true, false]),
+            (SINGLE, [false, false, false]),
+            ("<html>", [false, false, false]),
+        ] {
+            assert_eq!(apis.map(|api| is_other_component(flags, api)), expected, "{flags}");
+        }
+    }
+
+    #[test]
+    fn flags_name_other_nodes() {
+        assert_eq!(named_nodes(INSERT).collect::<Vec<_>>(), ["s1:1", "s2:1"]);
+        assert_eq!(named_nodes(STORAGE).count(), 0);
+    }
+
+    #[test]
+    fn a_loopback_address_of_a_remote_node_is_not_called_on_this_host() {
+        for (addr, source, expected) in [
+            ("localhost:1", "select:2", "select:1"),
+            ("127.0.0.1:1", "https://select/prefix", "select:1"),
+            ("[::1]:1", "[fd00::7]:2", "[fd00::7]:1"),
+            ("127.0.0.2:1", "localhost:2", "127.0.0.2:1"),
+            ("storage:1", "select:2", "storage:1"),
+        ] {
+            assert_eq!(resolve_loopback(addr, source), expected);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Tenants on the command line: by id, or by a name from the `--tenant.config` of select nodes.
+
+use super::ask::{self, AskError};
+use super::connection::Caller;
+use super::routing::{self, NodeApi, RoutingError};
+use common::ids::TenantId;
+use serde::Deserialize;
+use std::str::FromStr;
+
+/// A tenant as the user gave it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum TenantRef {
+    Id(TenantId),
+    Name(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("expected a tenant id as AccountID:ProjectID, such as 5:0, or a tenant name")]
+pub(crate) struct InvalidTenant;
+
+impl FromStr for TenantRef {
+    type Err = InvalidTenant;
+
+    fn from_str(text: &str) -> Result<Self, InvalidTenant> {
+        if let Ok(id) = text.parse::<TenantId>() {
+            return Ok(Self::Id(id));
+        }
+        // Without a letter it is a mistyped id. With `=` it is a setting, and `|` separates several tenants.
+        let is_reserved = |c: char| matches!(c, '=' | '|') || c.is_control();
+        if text.contains(char::is_alphabetic) && !text.contains(is_reserved) {
+            Ok(Self::Name(text.to_owned()))
+        } else {
+            Err(InvalidTenant)
+        }
+    }
+}
+
+/// Why a name has no id.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TenantLookupError {
+    #[error(transparent)]
+    Routing(#[from] RoutingError),
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    #[error("unexpected response: {0}")]
+    Response(#[from] serde_json::Error),
+    #[error("the node has no tenant names (--tenant.config), or its release does not report them")]
+    NoNames,
+}
+
+/// The part of `/select/ui/about` that describes tenants.
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct AboutResponse {
+    /// The tenant of this request
+    tenant: String,
+    tenants: Vec<KnownTenant>,
+}
+
+#[derive(Deserialize)]
+struct KnownTenant {
+    id: String,
+    name: Option<String>,
+}
+
+impl AboutResponse {
+    /// A node without `--tenant.config` ignores the name and uses the default tenant, which then has no name itself.
+    fn named_tenant(&self) -> Option<TenantId> {
+        let known = self.tenants.iter().find(|known| known.id == self.tenant)?;
+        known.name.as_ref().and_then(|_| known.id.parse().ok())
+    }
+}
+
+/// Asks a select node for the id of a named tenant. Commands send only ids, so an ignored name never selects the wrong tenant.
+pub(crate) async fn look_up(caller: &Caller, addrs: &[String], name: &str) -> Result<TenantId, TenantLookupError> {
+    let route = routing::locate(caller, addrs, NodeApi::Select).await?;
+    caller.set_tenant(Some(TenantRef::Name(name.to_owned())));
+    let response = ask::ask(caller, &route.addrs, "/select/ui/about").await;
+    caller.set_tenant(None);
+    let about: AboutResponse = serde_json::from_str(&response?)?;
+    about.named_tenant().ok_or(TenantLookupError::NoNames)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenant_is_an_id_or_a_name() {
+        let parse = |text: &str| text.parse::<TenantRef>().ok();
+        assert_eq!(parse("5"), Some(TenantRef::Id(TenantId::new(5, 0))));
+        for name in ["shop", "team-7", "東京"] {
+            assert_eq!(parse(name), Some(TenantRef::Name(name.to_owned())));
+        }
+        for invalid in ["", "5:", "-1", "4294967296", "retention=3d", "a|b", "a\nb"] {
+            assert_eq!(parse(invalid), None, "{invalid:?}");
+        }
+    }
+
+    #[test]
+    fn the_default_tenant_of_a_node_without_names_is_not_used() {
+        let tenant = |json: &str| serde_json::from_str::<AboutResponse>(json).unwrap().named_tenant();
+        assert_eq!(
+            tenant(r#"{"tenant":"5:0","tenants":[{"id":"0:0","name":null},{"id":"5:0","name":"shop"}]}"#),
+            Some(TenantId::new(5, 0))
+        );
+        assert_eq!(tenant(r#"{"tenant":"5:0","tenants":[{"id":"5:0","name":null}]}"#), None);
+        assert_eq!(tenant(r#"{"tenant":"0:0","tenants":[]}"#), None);
+        assert_eq!(tenant("{}"), None);
+    }
+}
