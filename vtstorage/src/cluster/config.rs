@@ -20,6 +20,11 @@ pub struct ClusterConfig {
     #[arg(long = "cluster.peers", value_name = "ADDR", value_delimiter = ',', value_parser = node_address)]
     pub cluster_peers: Vec<String>,
 
+    /// Addresses of select nodes, as host:port, separated by commas. This node never connects to them: vtctl reads them
+    /// from /flags, so that commands such as `vtctl usage` also work with the address of a storage or insert node
+    #[arg(long = "selectNode", value_name = "ADDR", value_delimiter = ',', value_parser = node_address)]
+    pub select_node: Vec<String>,
+
     /// Number of empty nodes that bootstrap a new cluster together, including this one. 0: the number of addresses in
     /// --cluster.peers. Set it if --cluster.peers is one host name that resolves to all nodes
     #[arg(long = "cluster.bootstrapExpect", default_value_t = 0, value_name = "NODES")]
