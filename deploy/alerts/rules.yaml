@@ -213,7 +213,7 @@ groups:
           and resets(vt_thinning_partitions_waiting[12h]) == 0
         labels: {severity: warning}
         annotations:
-          summary: "Downsampling is stuck on {{ $labels.instance }}, so its disk fills faster than planned. See vtctl retention."
+          summary: "Downsampling is stuck on {{ $labels.instance }}, so its disk fills faster than planned. See vtctl downsampling."
           runbook: docs/runbooks.md#vtthinningstuck
       - alert: VtBucketFailing
         expr: vt_bucket_failing > 0
@@ -229,7 +229,7 @@ groups:
           and resets(vt_bucket_partitions_waiting[1d]) == 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has moved no due partition to object storage for a day. See vtctl retention."
+          summary: "{{ $labels.instance }} has moved no due partition to object storage for a day. See vtctl downsampling."
           runbook: docs/runbooks.md#vtbucketbehind
       - alert: VtRetentionBlocked
         expr: vt_retention_blocked == 1

@@ -274,14 +274,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s3}
             exp_annotations:
-              summary: "Downsampling is stuck on s3, so its disk fills faster than planned. See vtctl retention."
+              summary: "Downsampling is stuck on s3, so its disk fills faster than planned. See vtctl downsampling."
               runbook: docs/runbooks.md#vtthinningstuck
       - eval_time: 14h
         alertname: VtThinningStuck
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
             exp_annotations:
-              summary: "Downsampling is stuck on s2, so its disk fills faster than planned. See vtctl retention."
+              summary: "Downsampling is stuck on s2, so its disk fills faster than planned. See vtctl downsampling."
               runbook: docs/runbooks.md#vtthinningstuck
       - {eval_time: 60m, alertname: VtBucketFailing}
       - eval_time: 80m
@@ -297,7 +297,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: vt, instance: s2}
             exp_annotations:
-              summary: "s2 has moved no due partition to object storage for a day. See vtctl retention."
+              summary: "s2 has moved no due partition to object storage for a day. See vtctl downsampling."
               runbook: docs/runbooks.md#vtbucketbehind
 
   - name: a disk that had the only copy of some spans, until that is accepted

@@ -110,7 +110,7 @@ OLD_DAYS: Row = ("Downsampling and tiered storage", [
      (now("vt_thinning_partitions_waiting"), "{{instance}} to be thinned"),
      (now("vt_bucket_partitions_waiting"), "{{instance}} to be moved"),
      (now("vt_bucket_partitions_to_thin"), "{{instance}} to be thinned in the bucket")),
-    ("Downsampling and tiering failures", "Should be 0. `vtctl retention` shows the cause", COUNT,
+    ("Downsampling and tiering failures", "Should be 0. `vtctl downsampling` shows the cause", COUNT,
      (now("vt_thinning_failing"), "{{instance}} thinning"), (now("vt_bucket_failing"), "{{instance}} bucket")),
     ("Spans deleted by downsampling", "Full copies after the undo period, and downsampled copies after an undo. Counts every replica", SPANS_PER_SECOND,
      (rate("vt_edition_rows_deleted_total", "instance"), "{{instance}}")),

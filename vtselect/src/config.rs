@@ -89,7 +89,7 @@ pub struct SelectConfig {
     #[arg(long = "usage.bucketGigabytePrice", value_name = "NUMBER")]
     pub usage_bucket_gigabyte_price: Option<GigabytePrice>,
 
-    /// Approximate number of spans of a partition that `vtctl retention try` reads. For larger partitions, its results are
+    /// Approximate number of spans of a partition that `vtctl downsampling try` reads. For larger partitions, its results are
     /// estimates
     #[arg(long = "retention.trialSpans", default_value = "3000000", value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1_000..))]
     pub retention_trial_spans: u64,

@@ -1,4 +1,4 @@
-//! Keep rules as an operator meets them, by `vtctl retention`: what a trial foretells is what thinning leaves, mistakes stop an order,
+//! Keep rules as an operator meets them, by `vtctl downsampling`: what a trial foretells is what thinning leaves, mistakes stop an order,
 //! and an undo brings all back.
 
 use crate::{flag, sha256};

@@ -90,7 +90,7 @@ pub(super) fn of_dropped(rules: &KeepRules, held: Option<&KeepRules>) -> Option<
     let dropped: Vec<String> = dropped.map(|rule| format!("{:?}", rule.name)).collect();
     (!dropped.is_empty()).then(|| {
         format!(
-            "the file replaces all current rules, and does not contain {}. `vtctl retention rules` prints the current rules",
+            "the file replaces all current rules, and does not contain {}. `vtctl downsampling rules` prints the current rules",
             some_of(&dropped)
         )
     })

@@ -86,10 +86,13 @@ fn are(days: &[u32]) -> String {
 
 fn of_undo(days: &[u32], keeping: &Keeping) -> String {
     let others = match keeping.rules {
-        Some(_) => " The rules still apply to other partitions: `vtctl retention off` disables them.",
+        Some(_) => " The rules still apply to other partitions: `vtctl downsampling off` disables them.",
         None => "",
     };
-    format!("{} restored in full, until `vtctl retention redo`.{others}", are(days))
+    format!(
+        "{} restored in full, until `vtctl downsampling redo`.{others}",
+        are(days)
+    )
 }
 
 fn of_redo(days: &[u32], keeping: &Keeping) -> Result<String, String> {
@@ -103,7 +106,7 @@ fn of_no_rules(keeping: &Keeping) -> String {
     let thinned = match undoable(keeping).as_slice() {
         [] => "Downsampled partitions stay downsampled.".to_owned(),
         days => format!(
-            "{} downsampled, and the traces that were not retained will be deleted soon unless you run `vtctl retention undo all`.",
+            "{} downsampled, and the traces that were not retained will be deleted soon unless you run `vtctl downsampling undo all`.",
             are(days)
         ),
     };

@@ -53,7 +53,9 @@ pub(super) fn read(text: &str, prices: &Prices) -> Result<KeepRules, String> {
     let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
     let rest = form.rest.ok_or_else(|| match form.keep.is_empty() {
         true => {
-            format!("the file is empty. To disable downsampling, run `vtctl retention off`. Example rules:\n{EXAMPLE}")
+            format!(
+                "the file is empty. To disable downsampling, run `vtctl downsampling off`. Example rules:\n{EXAMPLE}"
+            )
         }
         false => format!("`rest` is missing; it defines what happens to traces that match no rule:\n{EXAMPLE}"),
     })?;
@@ -96,10 +98,10 @@ fn one_in(value: &toml::Value, keep: &[KeepRule]) -> Result<u32, String> {
     match u32::try_from(number) {
         Ok(0) if keep.is_empty() => Err(
             "one_in = 0 without any rule would keep no traces. To delete whole partitions, set a retention period; to disable \
-             downsampling, run `vtctl retention off`"
+             downsampling, run `vtctl downsampling off`"
                 .to_owned(),
         ),
-        Ok(1) => Err("one_in = 1 keeps every trace. To disable downsampling, run `vtctl retention off`".to_owned()),
+        Ok(1) => Err("one_in = 1 keeps every trace. To disable downsampling, run `vtctl downsampling off`".to_owned()),
         Ok(one_in) if one_in <= MAX_WEIGHT => Ok(one_in),
         _ => Err(format!("one_in is {number}, but must be from 2 to {MAX_WEIGHT}, or 0 to keep none")),
     }
@@ -192,7 +194,7 @@ mod tests {
         let rest = |fields: &str| format!("\nrest = {{ {fields} }}");
         for (text, said) in [
             (String::new(), "the file is empty"),
-            ("# nothing\n".to_owned(), "vtctl retention off"),
+            ("# nothing\n".to_owned(), "vtctl downsampling off"),
             (
                 "keep = [{ name = 'a', traceql = '{}' }]".to_owned(),
                 "`rest` is missing",

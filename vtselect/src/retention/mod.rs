@@ -1,4 +1,4 @@
-//! Keep rules over HTTP, for the page and `vtctl retention`. `file` reads the rules, and `search` makes plans of them. `trial` says what
+//! Keep rules over HTTP, for the page and `vtctl downsampling`. `file` reads the rules, and `search` makes plans of them. `trial` says what
 //! they would keep of a day, by the traces that `sample` reads and what `rewritten` says of their bytes; `doubts` and `texts` look for
 //! mistakes. `days` tells what is whole, thinned and in the bucket, and `effect` what an order would do to that.
 //!

@@ -58,7 +58,7 @@ function draw(body, asked, found, signal) {
     make(
       'div',
       { class: 'tab-line second' },
-      `What the ${found.order} ${count(found.traces)} of ${describeTraceCount(found.all)} waited for`,
+      `Time breakdown of the ${found.order} ${count(found.traces)} of ${describeTraceCount(found.all)}`,
       found.usual_traces
         ? `, compared with ${others} ${found.usual_before ? 'before this time range' : 'that are not selected'}.`
         : '. There are no other traces to compare with.',

@@ -68,7 +68,7 @@ function policy({ rules, bucket, closed_before: closed }) {
   return [
     rules
       ? `Daily partitions are downsampled ${counted(rules.full_days, 'day')} after they end. ${found}${rest}`
-      : 'There are no retention rules, so nothing is downsampled. "vtctl retention try" estimates what rules would save.',
+      : 'There are no retention rules, so nothing is downsampled. "vtctl downsampling try" estimates what rules would save.',
     bucket && `Partitions move to object storage ${counted(bucket.after_days, 'day')} after they end (${bucket.url}).`,
     closed && `Partitions before ${closed} are read-only.`,
   ]
@@ -110,7 +110,7 @@ function footnote({ days, total }) {
   return [
     'Covers all tenants. Disk sizes include all replicas.',
     days.some((day) => day.undo_until !== null) &&
-      'A downsampled partition frees its space once "vtctl retention undo DAY" can no longer restore it.',
+      'A downsampled partition frees its space once "vtctl downsampling undo DAY" can no longer restore it.',
     total.monthly_cost === null && 'To show costs, set --usage.gigabytePrice, and --usage.bucketGigabytePrice for object storage.',
   ]
     .filter(Boolean)

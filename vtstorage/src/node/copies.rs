@@ -83,7 +83,7 @@ fn stuck_drain(state: &ClusterState) -> Option<String> {
     (others < usize::from(copies)).then(|| {
         format!(
             "{} cannot be drained, because a replication factor of {copies} requires {copies} other nodes, and there \
-             are {others}: start another node,{fewer} or cancel the drain (`vtctl join`)",
+             are {others}: start another node,{fewer} or cancel the drain (`vtctl cancel-drain`)",
             draining.addr
         )
     })
@@ -164,7 +164,7 @@ fn of_old_days(state: &ClusterState) -> impl Iterator<Item = String> {
         .map(|why| format!("a partition cannot be downsampled: {why} (see VtThinningStuck in docs/runbooks.md)"));
     let failures = state.bucket.failures.as_ref();
     let failed = failures
-        .map(|(_, why)| format!("tiered storage operations are failing: {why} (`vtctl retention` shows details)"));
+        .map(|(_, why)| format!("tiered storage operations are failing: {why} (`vtctl downsampling` shows details)"));
     differs.into_iter().chain(failed)
 }
 

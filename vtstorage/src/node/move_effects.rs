@@ -9,7 +9,7 @@ pub(super) fn of_drain(state: &ClusterState, node: NodeId) -> String {
     let addr = addr(state, node);
     format!(
         "{addr} will receive no new spans. All its spans will move to the other nodes, which need enough disk space for them. Then the \
-         node leaves the cluster. `vtctl join {addr}` stops this."
+         node leaves the cluster. `vtctl cancel-drain {addr}` stops this."
     )
 }
 
@@ -99,7 +99,7 @@ mod tests {
     fn the_node_is_named_by_its_address() {
         let (state, node) = (state_of(1..=3), NodeId(2));
         for (effect, part) in [
-            (of_drain(&state, node), "`vtctl join n2:1` stops this"),
+            (of_drain(&state, node), "`vtctl cancel-drain n2:1` stops this"),
             (of_removal(&state, node, true), "n2:1 holds no spans"),
             (
                 of_removal(&state, node, false),

@@ -336,7 +336,7 @@ fn failed(why: ProposeError, look: &str) -> Response {
 fn where_to_look(order: &Command) -> &'static str {
     match order {
         Command::Drain { .. } | Command::SetAway { .. } => {
-            "`vtctl members` shows the state of the node; `vtctl join` makes it active again"
+            "`vtctl members` shows the state of the node; `vtctl cancel-drain` makes it active again"
         }
         Command::PauseTransfers { .. } => "`vtctl transfers` shows whether they are paused",
         Command::AcceptLoss => "Retry the request: it does nothing if there is no loss to accept",

@@ -18,7 +18,7 @@ pub enum ReopenError {
     #[error("{0} is downsampled, so it and all earlier partitions stay read-only")]
     Downsampled(Date),
     #[error(
-        "{0} is downsampled, so it and all earlier partitions stay read-only unless you run `vtctl retention undo {0}` first"
+        "{0} is downsampled, so it and all earlier partitions stay read-only unless you run `vtctl downsampling undo {0}` first"
     )]
     Undoable(Date),
 }

@@ -34,7 +34,7 @@ fn one_short_trash_period_ends_no_undo_and_undone_partitions_are_reopened() {
     let first = Date(days.first).to_string();
     let reopen = ["reopen", &first, "--yes", "--addr", &addr];
     let refused = vtctl(&reopen, &[]);
-    assert!(refused.stderr.contains("vtctl retention undo"), "{refused:?}");
+    assert!(refused.stderr.contains("vtctl downsampling undo"), "{refused:?}");
     // The third partition has the ends of traces that cross midnight.
     cluster.wait("all partitions are downsampled", || {
         report(&cluster.storage[0]).is_some_and(|report| report.keeping.days.len() == 3)
