@@ -329,7 +329,7 @@ def held(*secrets):
     [
         (["old"], ["old"], True),
         (["old"], ["new"], False),
-        # While it is replaced, as docs/security/users-rbac.md says
+        # While it is replaced, as docs/security/tls.md says
         (["old", "new"], ["new", "old"], True),
         (["old"], ["new", "old"], False),
         # It comes from elsewhere, after the upgrade.

@@ -177,6 +177,9 @@ def test_no_pod_is_taken_away_while_nobody_answers(cluster, more):
 @pytest.mark.parametrize(
     "why",
     [
+        f"{PODS}-1 cannot be drained, because a replication factor of 2 requires 2 other nodes, and there are 1: start another node",
+        "transfers are paused (resume them with `vtctl transfers resume`)",
+        # Nodes of earlier releases.
         f"{PODS}-1 cannot be drained, as 2 copies of each span need 2 other nodes, and there are 1: lower the number",
         "transfers are paused (`vtctl transfers resume` lets them go on)",
         "",
@@ -386,6 +389,6 @@ def test_a_pod_does_not_wait_long_for_a_node_that_refuses_to_answer(cluster, kub
     with pytest.raises(AssertionError):
         cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="45")
     (cluster.folder / "slept").unlink()
-    cluster.has("refusal", f"vtctl: {addr(0)}: status 401: credentials are needed")
+    cluster.has("refusal", f"vtctl: {addr(0)}: status 401: credentials are required")
     cluster.run(leave(), POD_NAME=f"{PODS}-0", SECONDS="45")
     assert not cluster.slept()

@@ -29,7 +29,8 @@ SHA256_INFO = bytes.fromhex("3031300d060960864801650304020105000420")
 
 def documented():
     """The values of the manual, with digests where it has placeholders."""
-    text = re.findall(r"```yaml\n(.*?)```", (HELM.parents[1] / "docs" / "security" / "sso-providers.md").read_text(), re.DOTALL)[-1]
+    page = HELM.parents[1] / "docs" / "security" / "sso-providers.md"
+    text = re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)[-1]
     return yaml.safe_load(
         re.sub(r"SHA-256 OF THE (\w+) TOKEN", lambda found: hashlib.sha256(found[1].encode()).hexdigest(), text)
     )

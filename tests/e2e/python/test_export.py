@@ -183,7 +183,7 @@ def test_a_day_that_is_too_large_for_one_answer_comes_in_pieces(backend, tmp_pat
     [
         ([date(MIDNIGHT - 3 * DAY)], "no span was found"),
         ([date(MIDNIGHT), "--traceql", "{ status = }"], "status 400"),
-        ([date(MIDNIGHT), "--traceql", "{ true } >> { status = error }"], "single spans"),
+        ([date(MIDNIGHT), "--traceql", "{ true } >> { status = error }"], "span-level condition"),
     ],
 )
 def test_a_mistake_leaves_no_file(stored, tmp_path, arguments, said):
@@ -196,5 +196,5 @@ def test_a_mistake_leaves_no_file(stored, tmp_path, arguments, said):
 def test_no_file_is_written_over(stored, tmp_path):
     there = tmp_path / f"spans-{date(MIDNIGHT)}.parquet"
     there.write_text("of last week")
-    assert "is there already" in vtctl_export(stored, tmp_path, date(MIDNIGHT)).stderr
+    assert "already exists" in vtctl_export(stored, tmp_path, date(MIDNIGHT)).stderr
     assert there.read_text() == "of last week"

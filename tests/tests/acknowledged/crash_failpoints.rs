@@ -42,7 +42,7 @@ fn an_unknown_step_is_refused() {
     let finished = Options::default().flag("--debug.failpoint=nowhere").run();
     assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
     assert!(
-        finished.stderr.contains("no failpoint \"nowhere\""),
+        finished.stderr.contains("unknown failpoint \"nowhere\""),
         "{}",
         finished.stderr
     );

@@ -90,9 +90,9 @@ fn run_and_kill(server: &mut Server, load: &Load, random: &mut Random) {
 fn interrupted(server: &Server) -> String {
     let log = server.log();
     let found = [
-        "replayed the log",
-        "unfinished blocks",
-        "partition that was not finished",
+        "replayed the WAL",
+        "incomplete blocks",
+        "partition that was partly created",
     ];
     let lines = log.lines().filter(|line| found.iter().any(|text| line.contains(text)));
     lines

@@ -62,15 +62,15 @@ fn a_select_node_on_the_smaller_side_gives_no_short_answer_as_a_complete_one() {
         });
         let (status, body) = ask(&load.count_path("stats_query"));
         assert_eq!(status, 502, "a number must be right: {body}");
-        assert!(body.contains("it is this vtselect that is cut off"), "{body}");
+        assert!(body.contains("this vtselect is cut off"), "{body}");
         cluster.wait("the node knows that it is cut off", || {
             let (status, why) = network.on(CUT, || cluster.storage[2].get("/-/ready"));
-            status == 503 && why.contains("does not hear from most")
+            status == 503 && why.contains("cannot reach a quorum")
         });
         let reasons = cluster.status("/cluster/status")["reasons"].to_string();
         let addr = cluster.storage[2].http_addr();
         assert!(
-            reasons.contains(&format!("{addr} does not answer: start it, or mend")),
+            reasons.contains(&format!("{addr} is unreachable: start it, or fix the network")),
             "{reasons}"
         );
     });

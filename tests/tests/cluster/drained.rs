@@ -28,7 +28,8 @@ fn the_others_take_all_and_the_node_leaves() {
                 &cluster.status("/cluster/status")["left"],
                 drained.get("/cluster/status").1,
             );
-            *left == json!([addr]) && own.contains("can be stopped") && drained.log().contains("can be stopped")
+            let advice = "you can stop and disable its service";
+            *left == json!([addr]) && own.contains(advice) && drained.log().contains(advice)
         });
         drained.kill();
         cluster.wait_until_moved();

@@ -43,7 +43,7 @@ fn everybody_says_so_and_the_node_ends_when_it_is_told_to() {
         let not_ready = |cluster: &Cluster| cluster.storage[0].get("/-/ready");
         cluster.wait("the node is not ready, and says why", || {
             let (status, why) = not_ready(cluster);
-            status == 503 && why.contains("has not answered for")
+            status == 503 && why.contains("has not responded for")
         });
         let path = disk.path().join("vt");
         let path = path.display().to_string();
@@ -53,7 +53,7 @@ fn everybody_says_so_and_the_node_ends_when_it_is_told_to() {
             200,
             "to start it again would not help"
         );
-        let line = cluster.storage[0].wait_for_log("the disk does not answer");
+        let line = cluster.storage[0].wait_for_log("the disk is not responding");
         assert!(line.contains("ERROR") && line.contains(&path), "{line}");
         let (_, metrics) = cluster.storage[0].get("/metrics");
         let wait = metrics
@@ -64,10 +64,10 @@ fn everybody_says_so_and_the_node_ends_when_it_is_told_to() {
             "{wait:?}"
         );
         let note = told(cluster, 0, "/cluster/status")["note"].to_string();
-        assert!(note.contains("has not answered for"), "{note}");
+        assert!(note.contains("has not responded for"), "{note}");
         cluster.wait("the others say which disk it is", || {
             let reasons = told(cluster, 1, "/cluster/status")["reasons"].to_string();
-            reasons.contains(&format!("the disk of {addr} does not answer"))
+            reasons.contains(&format!("the disk of {addr} is not responding"))
         });
         load.wait_for_more(200);
 

@@ -35,7 +35,7 @@ fn without_replicas_its_slots_are_missed_and_it_is_said_so() {
     cluster.storage[0].kill();
     cluster.wait("an operator is told why no other node may be stopped", || {
         let reasons = cluster.status("/cluster/status")["reasons"].to_string();
-        reasons.contains("does not answer") && reasons.contains("can be changed no more")
+        reasons.contains("is unreachable") && reasons.contains("loses its quorum")
     });
     let service = load.service();
     cluster.wait("searches say that they are partial", || {

@@ -42,7 +42,7 @@ fn it_joins_again_without_a_restart() {
 
         let process = cluster.storage[2].pid();
         network.mend(CUT);
-        cluster.storage[2].wait_for_log("removed from the cluster while it was cut off");
+        cluster.storage[2].wait_for_log("removed from the cluster while it was unreachable");
         cluster.wait("it is a member again", || members(&cluster) == 3);
         cluster.wait_in_sync();
         assert_eq!(cluster.storage[2].pid(), process);

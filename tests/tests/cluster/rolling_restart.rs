@@ -19,7 +19,7 @@ fn no_export_fails_and_reads_stay_complete() {
             );
             // A leader is gone only when another one leads, to which it has left the lead.
             let log = cluster.storage[node].log();
-            assert!(!led || log.contains("another node leads"), "{log}");
+            assert!(!led || log.contains("transferred leadership"), "{log}");
             cluster.wait_for_leader();
             load.wait_for_more(50);
             cluster.storage[node].start_again();

@@ -48,7 +48,7 @@ fn neither_a_follower_nor_the_leader_lacks_anything_afterwards() {
             load.wait_for_more(50);
             wait_for_copies(cluster);
             let log = cluster.storage[node].log();
-            assert!(log.contains("put back to an earlier state"), "its log says so:\n{log}");
+            assert!(log.contains("disk rollback detected"), "its log says so:\n{log}");
         }
     });
     load.check(&cluster.select[0]);
@@ -89,7 +89,10 @@ fn a_node_that_restores_its_snapshot_again_notices_the_rollback_before_it_votes(
     cluster.storage[leader].start_again();
     let log = cluster.storage[leader].log();
     let before_serving = log.split("ready to serve").next().expect("a log");
-    assert!(before_serving.contains("the disk of this node was put back"), "{log}");
+    assert!(
+        before_serving.contains("disk rollback detected: this node fetches"),
+        "{log}"
+    );
     wait_for_copies(&cluster);
     cluster.wait_for_equal_digests();
     load.check(&cluster.select[0]);

@@ -74,7 +74,7 @@ fn a_shorter_retention_by_flag_waits_for_an_operator() {
     let (mut cluster, load) = cluster();
     restart(&mut cluster, &["--retentionPeriod=5d", "--replicationFactor=1"]);
     load.check(&cluster.select[0]);
-    cluster.storage[2].wait_for_log("`vtctl settings retention=5d --yes` accepts it");
+    cluster.storage[2].wait_for_log("run `vtctl settings retention=5d --yes` to confirm it");
     wait_for_waiting(&cluster, 2);
     let waiting = settings(&cluster)["waiting"].clone();
     let accept = |at: usize| waiting[at]["accept"].as_str().unwrap_or_default().to_owned();
@@ -130,7 +130,7 @@ fn a_single_node_keeps_old_spans_without_its_flag_also_as_a_cluster() {
         assert_eq!(server.get_json("/cluster/settings")["retention_seconds"], 30 * 86_400);
     }
     let accept = format!(
-        "`vtctl settings retention=5d --yes --addr {}` accepts it",
+        "run `vtctl settings retention=5d --yes --addr {}` to confirm it",
         server.http_addr()
     );
     server.wait_for_log(&accept);

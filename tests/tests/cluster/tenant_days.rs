@@ -110,7 +110,7 @@ impl Store {
             self.order(&format!("tenants {tenant} retention=90d"));
             // An insert node hears of it a moment later. It says which days it takes when it rejects others.
             wait(|| match self.send(tenant, &[91]) {
-                (200, told) if told.contains("a retention of its own, 90d") => Ok(()),
+                (200, told) if told.contains("its own retention of 90d") => Ok(()),
                 answer => Err(format!("{answer:?}")),
             });
             assert_eq!(self.send(tenant, &AGES).0, 200);
@@ -227,13 +227,13 @@ impl Store {
         let stands = |quota: &str| wait(|| equal("quota", &of_third(&self.listed())["quota"], &json!(quota)));
         self.order(&format!("tenants 3 max_bytes={}", bytes * 3 / 4));
         stands("refusing");
-        answered(402, "has used up its quota");
+        answered(402, "has reached its quota");
         assert_eq!(self.send(2, &[0]).0, 200);
         wait(|| self.counts(3, 90));
 
         self.order("tenants 3 at_limit=drop_oldest_day");
         stands("dropping");
-        answered(200, "its oldest days make room");
+        answered(200, "its oldest partitions are deleted");
         wait(|| {
             let seen = self.named(3, "/select/jaeger/api/services")?;
             equal(

@@ -189,7 +189,7 @@ fn vtctl_shows_the_bin_of_a_single_node_and_the_command_that_brings_it_back() {
     let loads = Loads::sent_to(&server.url(""));
     let addr = server.http_addr().to_string();
     let asked = vtctl(&["settings", "retention=1d", "--addr", &addr], &[]);
-    assert!(asked.stderr.contains("stay in the bin for 12h"), "{asked:?}");
+    assert!(asked.stderr.contains("stay in the trash for 12h"), "{asked:?}");
     vtctl_json(&["settings", "retention=1d", "--yes", "--addr", &addr]);
     assert!(loads.are_hidden(&server));
     server.kill();

@@ -347,7 +347,7 @@ fn changed_users_are_known_without_a_restart() {
     assert_eq!(status("Bearer select-token"), 401);
     // A bad file changes nothing.
     fs::write(&path, "[[user]]\nname = \"x\"\npassword = \"open sesame\"\n").unwrap();
-    let line = server.wait_for_log("keeping the users as before");
+    let line = server.wait_for_log("cannot reload the users, keeping the previous version");
     assert!(line.contains("line 3") && !line.contains("sesame"), "{line}");
     assert_eq!(status("Bearer new-token"), 200);
 }
@@ -419,7 +419,7 @@ fn the_answer_asks_for_credentials() {
     // Exporters read the answer's body where it has the form of theirs.
     let request = agent.post(server.url("/v1/traces")).content_type("application/json");
     let body = request.send("{}").unwrap().body_mut().read_to_string().unwrap();
-    let expected = serde_json::json!({"code": 16, "message": "credentials are needed"});
+    let expected = serde_json::json!({"code": 16, "message": "credentials are required"});
     assert_eq!(serde_json::from_str::<serde_json::Value>(&body).unwrap(), expected);
 }
 

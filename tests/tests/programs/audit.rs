@@ -152,7 +152,7 @@ fn orders_and_erasures_are_logged_without_their_bodies() {
     assert_eq!(found, [json!(1), json!("1:0"), json!(1), json!(3)]);
     assert_eq!(boss.post("/cluster/settings", JSON, br#"{"retention":"30d"}"#).0, 200);
     let effect = log.only("cluster-settings", "success", Some("boss"))["vt"]["effect"].take();
-    assert!(effect.as_str().unwrap().contains("30d, not for 7d"), "{effect}");
+    assert!(effect.as_str().unwrap().contains("30d instead of 7d"), "{effect}");
     for action in ["create", "delete"] {
         let path = format!("/internal/snapshot/{action}?name=monday");
         assert_eq!(boss.post(&path, JSON, b"").0, 200);

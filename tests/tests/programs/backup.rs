@@ -77,7 +77,7 @@ fn a_single_nodes_backup_has_all_that_was_acknowledged_before_it() {
     more.run(0, &restored.url(""), 20);
     restored.stop();
     restored.start_again();
-    assert!(restored.log().contains("nothing is restored"), "{}", restored.log());
+    assert!(restored.log().contains("skipping the restore"), "{}", restored.log());
     assert_eq!(count(&load, &restored), found);
     more.check(&restored);
 }
@@ -156,7 +156,7 @@ fn check_snapshots_of_all_members(cluster: &Cluster) {
     let again = vtctl(&["snapshot", "create", "monday", "--addr", &addr], &[]);
     assert_eq!(again.status.code(), Some(1), "{again:?}");
     assert!(
-        again.stderr.contains("not made on 3 of 3") && again.stdout.contains("already"),
+        again.stderr.contains("not created on 3 of 3") && again.stdout.contains("already"),
         "{again:?}"
     );
     cluster.storage[0].order("/internal/snapshot/delete?name=monday", "text/plain", b"");

@@ -27,7 +27,10 @@ fn slow_bodies() {
         // It may have had its answer already.
         let _ = stream.shutdown(Shutdown::Write);
         let answer = read_to_end(&mut stream);
-        let known = ["cannot read the body", "the body did not arrive within 3s"];
+        let known = [
+            "cannot read the request body",
+            "the request body was not received within 3s",
+        ];
         let refused = ["HTTP/1.1 400", "HTTP/1.1 504"]
             .iter()
             .any(|status| answer.starts_with(status))
@@ -36,7 +39,7 @@ fn slow_bodies() {
     }
     let answer = read_to_end(&mut begin());
     assert!(answer.starts_with("HTTP/1.1 504 "), "{answer}");
-    let expected = "the body did not arrive within 3s (--insert.readTimeout)";
+    let expected = "the request body was not received within 3s (--insert.readTimeout)";
     assert!(answer.contains(expected), "{answer}");
     assert_unharmed(server, &[1]);
 }

@@ -155,11 +155,11 @@ fn truncated_and_foreign_bodies() {
         refused(
             &post(&server, PROTOBUF, foreign),
             400,
-            "not an OTLP trace request in protobuf",
+            "not an OTLP protobuf trace request",
         );
     }
     for foreign in [&whole[..], b"", b"{\"resourceSpans\":[", b"null", b"[]", b"\xff"] {
-        refused(&post(&server, JSON, foreign), 400, "not an OTLP trace request in JSON");
+        refused(&post(&server, JSON, foreign), 400, "not an OTLP JSON trace request");
     }
     refused(
         &post(&server, "text/plain", &whole),
@@ -263,7 +263,7 @@ fn compressed_bombs() {
                     refused(
                         &reply,
                         429,
-                        "too many bytes of requests in memory (--insert.maxInflightBytes)",
+                        "in-flight requests use too much memory (--insert.maxInflightBytes)",
                     );
                     assert_eq!(reply.retry_after.as_deref(), Some("1"));
                 } else {

@@ -69,7 +69,7 @@ fn invalid_ids_and_absurd_times() {
     ];
     post_spans(&server, &mixed, &rejections);
     // Half of the SDKs do not show their users what they are answered.
-    let line = server.wait_for_log("spans not stored as they were sent");
+    let line = server.wait_for_log("spans were rejected or stored with changes");
     for part in ["127.0.0.1", "bad-input", rejections[0]] {
         assert!(line.contains(part), "{line}");
     }
@@ -137,7 +137,7 @@ fn huge_nesting() {
     refused(
         &post(&server, PROTOBUF, &b"\x7b".repeat(500_000)),
         400,
-        "not an OTLP trace request in protobuf",
+        "not an OTLP protobuf trace request",
     );
 
     let depth = 500_000;
@@ -169,7 +169,7 @@ fn huge_nesting() {
     refused(
         &post(&server, JSON, open.as_bytes()),
         400,
-        "not an OTLP trace request in JSON",
+        "not an OTLP JSON trace request",
     );
     assert_unharmed(server, &[1, 3, 5, 7]);
 }

@@ -67,7 +67,7 @@ fn spans_go_only_with_their_count_and_come_back_from_the_saved_file() {
     );
     assert!(told.contains("local: done") && told.contains("monday"), "{told}");
     assert_eq!([kinds(&server), kinds(&other_tenant)], ["3", "23"]);
-    assert!(done(&server, &ANN).contains("Nothing that is stored matches"));
+    assert!(done(&server, &ANN).contains("No stored data matches"));
     assert_eq!(other_tenant.get("/select/erase/1").0, 404);
     assert!(!server.log().contains("ann@") && !server.get("/select/erase").1.contains("ann@"));
 
@@ -82,7 +82,7 @@ fn spans_go_only_with_their_count_and_come_back_from_the_saved_file() {
     done(&server, &["erase", "withdraw", "1", "--yes"]);
     assert_eq!(server.post("/v1/traces", "application/json", &spans).0, 200);
     assert_eq!(kinds(&server), "23");
-    assert!(done(&server, &["erase", "again", &list, "--yes"]).contains("Order 2"));
+    assert!(done(&server, &["erase", "reapply", &list, "--yes"]).contains("Request 2"));
     assert_eq!(kinds(&server), "3");
 }
 

@@ -244,7 +244,7 @@ fn all_languages_give_the_same_numbers_at_the_prices_of_the_moment() {
     all_agree(select);
 
     replace("[[model]]\nmatch = 'large'\n");
-    select.wait_for_log("keeping the prices as before");
+    select.wait_for_log("cannot reload the prices, keeping the previous version");
     assert_eq!(stats(select, "sum(genai:cost)"), expected(COST, f64::NAN));
     // So little that its text has an exponent.
     replace("[[model]]\nmatch = 'small'\ninput = 0.02\n");

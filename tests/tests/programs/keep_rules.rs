@@ -141,11 +141,11 @@ impl<'a> Desk<'a> {
     }
 
     fn run(&self, words: &[&str]) -> Finished {
-        vtctl(&[&["retention", "--addr", &self.addr], words].concat(), &[])
+        vtctl(&[&["downsampling", "--addr", &self.addr], words].concat(), &[])
     }
 
     fn json(&self, words: &[&str]) -> Value {
-        vtctl_json(&[&["retention", "--addr", &self.addr], words].concat())
+        vtctl_json(&[&["downsampling", "--addr", &self.addr], words].concat())
     }
 
     fn refused(&self, words: &[&str], said: &[&str]) {
@@ -228,16 +228,18 @@ fn set_and_undo(desk: &Desk<'_>) {
     for path in ["jaeger/api/traces/", "tempo/api/traces/", "ui/missing?trace_id="] {
         let said = || desk.select.get(&format!("/select/{path}{gone}")).1;
         until("thinning is named", || {
-            said().contains(&format!("of {day} or earlier, thinning")).then_some(())
+            said()
+                .contains(&format!("from {day} or earlier, downsampling"))
+                .then_some(())
         });
     }
-    desk.refused(&["try", &file, "--day", day], &["is thinned"]);
-    desk.refused(&["confirm", day], &["deleted for good", "--yes"]);
+    desk.refused(&["try", &file, "--day", day], &["is empty, downsampled or"]);
+    desk.refused(&["confirm", day], &["permanently deleted", "--yes"]);
     desk.refused(&["confirm", "all", "--yes"], &["invalid value"]);
-    desk.refused(&["undo", "2020-01-01"], &["was not thinned"]);
-    desk.refused(&["off"], &[&format!("{day} is thinned"), "undo all"]);
+    desk.refused(&["undo", "2020-01-01"], &["was not downsampled"]);
+    desk.refused(&["off"], &[&format!("{day} is downsampled"), "undo all"]);
     desk.json(&["undo", "all"]);
-    assert_eq!(desk.row("whole", TRACES * SPANS)["note"], "thinning was undone");
+    assert_eq!(desk.row("whole", TRACES * SPANS)["note"], "downsampling was undone");
 }
 
 /// Gives the row of the day.
@@ -273,10 +275,10 @@ fn a_single_node_keeps_what_a_trial_has_said() {
     let row = thin_for_good(&desk, foretold);
     let (cost, bytes) = (row["monthly_cost"].as_f64(), row["disk_bytes"].as_f64());
     assert!((cost.unwrap() / (bytes.unwrap() * 2e-9) - 1.0).abs() < 1e-6, "{row}");
-    desk.refused(&["undo", &desk.day], &["time to undo it is over"]);
-    desk.refused(&["undo", "all"], &["no day can be undone"]);
+    desk.refused(&["undo", &desk.day], &["the undo period is over"]);
+    desk.refused(&["undo", "all"], &["nothing to undo"]);
     desk.json(&["off", "--yes"]);
-    desk.refused(&["rules"], &["no keep rules"]);
+    desk.refused(&["rules"], &["no retention rules are set"]);
 
     let lines = until("all orders are logged", || {
         Some(audited(&log)).filter(|lines| lines.len() >= 5)
@@ -343,7 +345,7 @@ fn mistakes_set_no_rules_and_a_large_day_is_estimated() {
         .flag("--retention.trialSpans=2000")
         .start();
     let mut desk = Desk::new(&server, &folder, String::new());
-    desk.refused(&["set", &desk.file(RULES), "--yes"], &["tried on nothing"]);
+    desk.refused(&["set", &desk.file(RULES), "--yes"], &["not tested on any data"]);
     desk.day = fill(&server, &[&server]);
 
     let outcome = desk.json(&["try", &desk.file(RULES), "--day", &desk.day])["outcome"].clone();
@@ -358,10 +360,10 @@ fn mistakes_set_no_rules_and_a_large_day_is_estimated() {
     );
 
     for (right, wrong, said) in [
-        ("user.tier", "user.teir", "there is \"user.tier\""),
-        (":=gold", ":=glod", "\"gold\" finds no trace"),
-        (":=gold", ":in(gold, sliver)", "asks for \"sliver\""),
-        ("`order`", "`order` || name = `odrer`", "asks for \"odrer\""),
+        ("user.tier", "user.teir", "a similar attribute \"user.tier\""),
+        (":=gold", ":=glod", "\"gold\" matches no trace"),
+        (":=gold", ":in(gold, sliver)", "looks for \"sliver\""),
+        ("`order`", "`order` || name = `odrer`", "looks for \"odrer\""),
         ("= 3", "= 0", "deletes every trace"),
         (">>", ">>>", "keep.toml: line 3: rule \"errors\""),
         (RULES, "", "keep.toml: the file is empty"),

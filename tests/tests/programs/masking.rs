@@ -81,7 +81,7 @@ fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_an_answer() {
     assert!(in_part.contains("traceId") && !in_part.contains("ann.lee"), "{in_part}");
     let (status, refused) = zipkin("ann.lee@");
     assert!(status == 400 && !refused.contains("ann.lee"), "{refused}");
-    server.wait_for_log("request refused");
+    server.wait_for_log("request rejected");
     assert!(!server.log().contains("ann.lee"), "{}", server.log());
     assert!(has_text(server.data_dir(), "[masked:email]") && !has_text(server.data_dir(), "ann.lee"));
 }
@@ -98,7 +98,7 @@ fn a_changed_file_is_taken_over_and_a_broken_one_switches_nothing_off() {
     replace("");
     let refused = options().run();
     assert!(
-        !refused.status.success() && refused.stderr.contains("no rule"),
+        !refused.status.success() && refused.stderr.contains("the file has no rules"),
         "{refused:?}"
     );
 
@@ -107,12 +107,12 @@ fn a_changed_file_is_taken_over_and_a_broken_one_switches_nothing_off() {
     let first = noting(1, &format!("{SECRET} 1234"));
     server.send_otlp_json(&first);
     replace("builtin = \"al");
-    server.wait_for_log("keeping the masks as before");
+    server.wait_for_log("cannot reload the masks, keeping the previous version");
     server.send_otlp_json(&noting(2, SECRET));
     assert!(trace(&server, 2).contains("[masked:email]"));
 
     replace(&format!("{ALL}[[rule]]\nname = 'pin'\npattern = '1234'"));
-    server.wait_for_log("read the masks again");
+    server.wait_for_log("reloaded the masks");
     server.send_otlp_json(&noting(3, "1234"));
     assert!(trace(&server, 3).contains("[masked:pin]"));
     // Under other rules it is another request, but the same span.

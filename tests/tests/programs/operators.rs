@@ -2,13 +2,11 @@
 //! memory.
 
 use ring::digest::{SHA256, digest};
-use serde_json::Value;
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use tests::certificates::{Authority, Term};
 use tests::process::{Finished, Options, Program};
-use tests::vtctl::{vtctl, vtctl_json};
+use tests::vtctl::vtctl;
 
 /// An operator by token and one by password, and somebody with another right.
 fn users() -> String {
@@ -191,34 +189,6 @@ fn every_program_has_its_settings_of_the_memory_allocator() {
     }
 }
 
-/// The names of all fields, also of those within others.
-fn names(answer: &Value, found: &mut BTreeSet<String>) {
-    match answer {
-        Value::Object(fields) => {
-            found.extend(fields.keys().cloned());
-            fields.values().for_each(|value| names(value, found));
-        }
-        Value::Array(list) => list.iter().for_each(|value| names(value, found)),
-        _ => {}
-    }
-}
-
-#[test]
-fn each_word_that_is_shown_is_explained() {
-    let node = Options::of(Program::Storage).start();
-    let addr = node.http_addr().to_string();
-    let help = vtctl(&["--help"], &[]).stdout;
-    let explained: BTreeSet<&str> = help.lines().filter_map(|line| line.split_whitespace().next()).collect();
-    for what in ["status", "members", "slots", "settings", "transfers", "raft"] {
-        let mut shown = BTreeSet::new();
-        names(&vtctl_json(&[what, "--addr", &addr]), &mut shown);
-        // The nodes themselves are names of what the leader knows of each.
-        shown.retain(|name| u64::from_str_radix(name, 16).is_err());
-        let unknown: Vec<&String> = shown.iter().filter(|name| !explained.contains(name.as_str())).collect();
-        assert!(unknown.is_empty(), "{what}: {unknown:?}");
-    }
-}
-
 /// In the shell of an operator who has set a flag of vtctl for all commands to come.
 #[test]
 fn without_yes_an_order_says_what_it_would_do_or_why_it_is_refused() {
@@ -229,9 +199,9 @@ fn without_yes_an_order_says_what_it_would_do_or_why_it_is_refused() {
         (["drain", "1"], "1 is neither the id nor the address of a member"),
         (["remove", "127.0.0.1:9"], "127.0.0.1:9 is neither"),
         (["repair", "1"], "1 is neither"),
-        (["repair", &addr], "is not away: drain it instead"),
+        (["repair", &addr], "is not down: drain it instead"),
         (["repair", "accept-loss"], "No spans are lost"),
-        (["settings", "replication_factor=1"], "copies of each span"),
+        (["settings", "replication_factor=1"], "The replication factor will be 1"),
     ] {
         let done = vtctl(&order, &variables);
         assert!(

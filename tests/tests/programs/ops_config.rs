@@ -82,15 +82,15 @@ fn bad_values_are_refused() {
     for (bad, expected) in [
         (
             "--retentionPeriod=soon",
-            "bad value \"soon\" for --retentionPeriod, set by command line",
+            "invalid value \"soon\" for --retentionPeriod, set by command line",
         ),
         (
             "--httpListenAddr=here",
-            "bad value \"here\" for --httpListenAddr, set by command line",
+            "invalid value \"here\" for --httpListenAddr, set by command line",
         ),
         (
             "--loggerLevel=LOUD",
-            "bad value \"LOUD\" for --loggerLevel, set by command line",
+            "invalid value \"LOUD\" for --loggerLevel, set by command line",
         ),
     ] {
         let finished = Options::default().flag(bad).run();
@@ -103,7 +103,11 @@ fn bad_values_are_refused() {
 fn a_retention_under_a_day_stops_the_start() {
     let finished = Options::default().flag("--retentionPeriod=5h").run();
     assert_eq!(finished.status.code(), Some(1));
-    assert!(finished.stderr.contains("less than a day"), "{}", finished.stderr);
+    assert!(
+        finished.stderr.contains("less than the minimum of one day"),
+        "{}",
+        finished.stderr
+    );
 }
 
 #[test]

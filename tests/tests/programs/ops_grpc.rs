@@ -48,7 +48,7 @@ async fn an_open_connection_does_not_hold_up_the_end() {
     client.export(request()).await.unwrap();
     let status = server.stop();
     assert!(status.success(), "{status}:\n{}", server.log());
-    assert!(!server.log().contains("cutting off"), "{}", server.log());
+    assert!(!server.log().contains("aborting requests"), "{}", server.log());
     let refused = client.export(request()).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::Unavailable, "{refused}");
 }

@@ -262,7 +262,7 @@ fn the_handshake_of_vtctl_is_no_refusal_but_a_wrong_token_is() {
     );
     assert!(made.status.success(), "{made:?}");
     assert_eq!(refusals(), 0.0);
-    assert!(!node.log().contains("was refused"), "{}", node.log());
+    assert!(!node.log().contains("rejected a"), "{}", node.log());
 
     let delete = "/internal/snapshot/delete?name=monday";
     let handshake = ("vt-operator-handshake", "1");

@@ -111,7 +111,7 @@ fn jaegers_thrift_is_taken_over_http() {
     }
     let (status, text) = send("application/x-thrift", b"{}");
     assert!(
-        status == 400 && text.contains("not a batch of Jaeger in Thrift"),
+        status == 400 && text.contains("not a Jaeger Thrift batch"),
         "{status}: {text}"
     );
 }
@@ -301,7 +301,7 @@ fn sdks_are_told_how_much_to_sample_and_of_changes() {
         assert_eq!(ask(&server, bad), expected);
     }
     std::fs::write(&file, strategy(0.5)).unwrap();
-    server.wait_for_log("read the sampling strategies again");
+    server.wait_for_log("reloaded the sampling strategies");
     assert_eq!(ask(&server, "?service=shop"), told(0.5));
 }
 

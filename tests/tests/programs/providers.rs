@@ -289,7 +289,7 @@ fn a_provider_is_not_believed_under_another_name_or_certificate() {
     );
     Authority::new().write(untrusted.dir.path(), "ca.crt");
     for (provider, logged) in [
-        (misnamed, "the provider calls itself"),
+        (misnamed, "the provider reports its issuer as"),
         (untrusted, "invalid peer certificate"),
     ] {
         let server = Options::default().flag(provider.users("audiences = ['vt']")).start();

@@ -19,11 +19,11 @@ fn refused_exports_are_logged_once_and_counted() {
     for _ in 0..3 {
         assert_eq!(server.post("/v1/traces", "application/json", b"{}").0, 401);
     }
-    let line = server.wait_for_log("request refused");
-    for part in ["127.0.0.1", "/v1/traces", "credentials are needed"] {
+    let line = server.wait_for_log("request rejected");
+    for part in ["127.0.0.1", "/v1/traces", "credentials are required"] {
         assert!(line.contains(part), "{line}");
     }
-    assert_eq!(server.log().matches("request refused").count(), 1);
+    assert_eq!(server.log().matches("request rejected").count(), 1);
     let metrics = server.get("/metrics").1;
     assert!(
         metrics.contains("vt_http_errors_total{path=\"/v1/traces\"} 3"),
@@ -37,9 +37,9 @@ fn spans_for_a_wrong_path_are_logged_and_counted() {
     for _ in 0..2 {
         assert_eq!(server.post("/v1/trace", "application/json", b"{}").0, 404);
     }
-    let line = server.wait_for_log("request refused, its spans are lost");
+    let line = server.wait_for_log("request rejected, its spans are lost");
     assert!(line.contains("unsupported path: /v1/trace"), "{line}");
-    assert_eq!(server.log().matches("request refused").count(), 1);
+    assert_eq!(server.log().matches("request rejected").count(), 1);
     let metrics = server.get("/metrics").1;
     assert!(
         metrics.contains("vt_http_errors_total{path=\"/v1/traces\"} 2"),

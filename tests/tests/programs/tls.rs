@@ -216,7 +216,7 @@ async fn clients_with_tls_of_a_plain_node_are_told() {
     let place = Place::new();
     let addr = start(&TlsConfig::default(), None).await;
     let refused = text(&call(addr, &place.client()).await);
-    assert!(refused.contains("does not speak TLS"), "{refused}");
+    assert!(refused.contains("does not use TLS"), "{refused}");
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ pub fn errors_are_texts(target: &Target) {
         (
             "query",
             vec![("query", r#"* | fields "event:event_name""#)],
-            "only filters can ask for any of them",
+            "only filters can match any of them",
         ),
         (
             "hits",

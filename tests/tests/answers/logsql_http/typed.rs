@@ -32,7 +32,7 @@ pub fn mistakes_are_errors(target: &Target) {
     let backwards = [("query", "*"), ("start", "2026-11-21"), ("end", "2026-11-20")];
     let reply = target.get("query", &backwards);
     assert_eq!(reply.status, 400, "{}", reply.body);
-    assert!(reply.body.contains("comes before start"), "{}", reply.body);
+    assert!(reply.body.contains("is before start"), "{}", reply.body);
     let filter = target.get("query", &[("query", "*"), ("extra_filters", "name = x")]);
     assert_eq!(filter.status, 400, "{}", filter.body);
 }

@@ -122,7 +122,13 @@ fn who_gets_no_turn_is_told_to_come_later() {
         "{}",
         refused.body
     );
-    assert!(refused.body.contains("no turn within"), "{}", refused.body);
+    assert!(
+        refused
+            .body
+            .contains("in the queue; see --search.maxConcurrentRequests"),
+        "{}",
+        refused.body
+    );
     let refused = server.get("stats_query?query=*|count()");
     let error = refused.json();
     assert_eq!(

@@ -46,7 +46,7 @@ fn one_short_trash_period_ends_no_undo_and_undone_partitions_are_reopened() {
     let late = days.request(TRACES..TRACES + 1);
     cluster.wait("the late trace is accepted", || {
         let (status, answer) = cluster.insert[0].post_for_text("/v1/traces", &late);
-        status == 200 && !answer.contains("closed day")
+        status == 200 && !answer.contains("read-only partition")
     });
     let mut expected = days.expected(&[]);
     expected.insert(TRACES, (3, 1));

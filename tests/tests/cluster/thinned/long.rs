@@ -83,7 +83,7 @@ fn a_cluster_takes_over_the_days_of_a_node_of_its_own() {
     let text = "keep = [{ name = 'failed', traceql = '{ name = \"failed\" }' }]\nrest = { full = '2d', one_in = 4 }";
     std::fs::write(&file, text).unwrap();
     let addr = single.http_addr().to_string();
-    let retention = |words: &[&str]| vtctl(&[&["retention", "--yes", "--addr", &addr], words].concat(), &[]);
+    let retention = |words: &[&str]| vtctl(&[&["downsampling", "--yes", "--addr", &addr], words].concat(), &[]);
     let set = retention(&["set", "--force", file.to_str().unwrap()]);
     assert!(set.status.success(), "{set:?}");
     let deadline = Instant::now() + PATIENCE;
@@ -91,7 +91,7 @@ fn a_cluster_takes_over_the_days_of_a_node_of_its_own() {
         assert!(Instant::now() < deadline, "{}", single.log());
         std::thread::sleep(Duration::from_millis(200));
     }
-    single.wait_for_log("deleted the edition");
+    single.wait_for_log("deleted the inactive copy");
     assert!(single.stop().success(), "{}", single.log());
 
     let one = Layout {
@@ -128,7 +128,7 @@ fn a_node_is_set_back_to_before_days_were_thinned() {
     cluster.storage[1].lose_disk();
     copy(&snapshot, cluster.storage[1].data_dir());
     cluster.storage[1].start_again();
-    cluster.storage[1].wait_for_log("put back to an earlier state");
+    cluster.storage[1].wait_for_log("disk rollback detected");
     wait_for_editions(&cluster, first, (true, true));
     wait_for_editions(&cluster, second, (false, true));
     cluster.wait_for_equal_digests();

@@ -244,7 +244,7 @@ fn replicas_that_differ_come_to_one_edition_though_the_leader_is_killed() {
 
     let late = days.request(TRACES..TRACES + 1);
     let (status, answer) = cluster.insert[0].post_for_text("/v1/traces", &late);
-    let is_told = answer.contains("3 spans: start time is in a closed day; days before");
+    let is_told = answer.contains("3 spans: start time is in a read-only partition; partitions before");
     assert!(is_told, "{status}: {answer}");
 
     order(&cluster, &KeepOrder::Undo { day: first });

@@ -161,10 +161,10 @@ fn retention_ends_days_in_the_bucket_after_the_bin_and_a_full_disk_does_not() {
     assert_eq!(server.post("/internal/force_flush", "text/plain", b"").0, 200);
     // Each change of the days has limits looked at.
     order(server, "settings retention=29d");
-    server.wait_for_log("it waits for an operator");
+    server.wait_for_log("needs confirmation and deletes nothing yet");
     order(server, "settings max_disk_space_usage_bytes=1KB");
     order(server, "settings retention=28d");
-    server.wait_for_log("no day is deleted for it");
+    server.wait_for_log("the limit deletes no partitions");
     let spans_in_bucket = || {
         let report = server.get_json("/cluster/bucket");
         let days = report["days"].as_array().unwrap().iter();

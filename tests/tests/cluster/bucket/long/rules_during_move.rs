@@ -103,7 +103,7 @@ fn rules_set_during_a_move_do_not_lose_later_partitions() {
 
     let rules = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&rules, RULES).unwrap();
-    let set_rules = ["retention", "set", rules.path().to_str().unwrap(), "--force"];
+    let set_rules = ["downsampling", "set", rules.path().to_str().unwrap(), "--force"];
     wait(|| try_admin_request(&cluster.select[0], &set_rules));
     let report = cluster.storage[observer].get_json("/cluster/bucket");
     assert_eq!(report["moving"], pending_move, "the move must still be pending");
@@ -118,7 +118,7 @@ fn rules_set_during_a_move_do_not_lose_later_partitions() {
     let date = Date(days.today - OLD_AGE).to_string();
     wait(|| {
         let _is_released = check_released(&cluster.storage[owner], &date);
-        try_admin_request(&cluster.select[0], &["retention", "undo", &date])
+        try_admin_request(&cluster.select[0], &["downsampling", "undo", &date])
     });
     wait(|| check_released(&cluster.storage[owner], &date));
     let expected = u64::from((TRACES_A_DAY + 1) * SPANS_PER_TRACE);
