@@ -91,7 +91,9 @@ impl TraceWindow {
         traces: &[TraceId],
     ) -> Result<Vec<BlockWithTraces>, StorageError> {
         let blocks = self.blocks(query);
-        if traces.len() < blocks.len() * query.index.traces_per_block() {
+        // Each partition has its own index, in which each trace has to be looked up.
+        let lookups = traces.len() * blocks.chunk_by(|a, b| a.day == b.day).count();
+        if lookups < blocks.len() * query.index.traces_per_block() {
             return self.look_up(query, traces);
         }
         let scanned = |block| BlockWithTraces { block, traces: None };
