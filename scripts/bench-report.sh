@@ -3,7 +3,7 @@
 #
 #   [SPANS=5000000] [RUNS=15] scripts/bench-report.sh [single] [traffic] [cluster] [twelve]
 #
-# Without arguments it runs all parts but `twelve`. The kinds of traffic use a fifth of SPANS each, and small requests a twentieth.
+# Without arguments it runs all parts but `twelve`. Small requests use a fifth of SPANS.
 # A part that fails does not stop the others, but the exit status is 1 then.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -23,12 +23,11 @@ single() {
 }
 
 traffic() {
-  local -x NODES=0 RUNS=0 SPANS=$((spans / 5))
-  measure 'Flush delay of 5 s'
+  local -x NODES=0 RUNS=0 SPANS=$spans
   measure 'Whole traces' --flush-delay=0 --batch=1000
   measure 'Flush delay of 45 s' --flush-delay=45s --batch=100000
   measure '5,000 attribute keys' --attribute-keys=5000
-  SPANS=$((spans / 20)) measure 'Small requests' --batch=5 --connections=500
+  SPANS=$((spans / 5)) measure 'Small requests' --batch=5 --connections=500
 }
 
 cluster() {
