@@ -26,7 +26,7 @@ fn any_component_leads_to_the_node_that_serves_a_command() {
         select_flags: vec![flag("tenant.config", &tenants)],
         ..Layout::default()
     };
-    let mut cluster = layout.replication_factor(1).start();
+    let mut cluster = layout.with_secret(dir.path()).replication_factor(1).start();
     let storage = cluster.storage[0].http_addr().to_string();
     let insert = cluster.insert[0].http_addr().to_string();
     let select = cluster.select[0].http_addr().to_string();

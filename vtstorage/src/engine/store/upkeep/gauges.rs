@@ -52,7 +52,7 @@ pub(crate) fn describe() {
 fn describe_bin() {
     metrics::describe_gauge!(
         "vt_bin_spans",
-        "Spans in the trash: they are hidden from queries, and a longer retention would restore them"
+        "Spans in the trash: queries do not return them, but a longer retention would restore them"
     );
     metrics::describe_gauge!("vt_bin_bytes", "Size on disk of the partitions in the trash");
     metrics::describe_gauge!(
