@@ -20,6 +20,16 @@ cxx=${CXX:-g++}
 chunk_files=15
 libclang_wheel=18.1.1
 
+# The compiler settings of librocksdb-sys's build.rs on Linux, for the version and features that were last reviewed.
+reviewed_checksum=2dbb97b102a2c13f0192ee75a49d4fc0f84fa0692ac9ffc84d364a7a28b472a3
+reviewed_features=bindgen-runtime,lz4,lz4-sys,static,zstd,zstd-sys
+standard=-std=c++20
+defines=(
+  -DLZ4=1 -DZSTD=1 -DNDEBUG=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX
+  -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT
+  -DROCKSDB_RANGESYNC_PRESENT
+)
+
 say() { printf 'rocksdb.sh: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
@@ -62,38 +72,19 @@ machine_flags() {
   esac
 }
 
-# The defines of the crate's build script that hold for Linux and for the features we enable. A block counts
-# when it is unconditional, or when its condition is one of those listed; everything else is for others.
-defines() {
-  awk -v features=",$1," '
-    /^fn build_rocksdb\(/ { inside = 1; depth = 0 }
-    !inside { next }
-    /config\.define\("/ {
-      take = 1
-      for (i = 2; i <= depth; i++) if (!wanted[i]) take = 0
-      if (take) {
-        match($0, /define\("[^"]*"/); name = substr($0, RSTART + 8, RLENGTH - 9)
-        printf "-D%s%s ", name, ($0 ~ /Some\("1"\)/ ? "=1" : "")
-      }
-    }
-    {
-      line = $0
-      gsub(/"[^"]*"/, "", line); sub(/\/\/.*/, "", line)
-      depth -= gsub(/}/, "", line); up = gsub(/{/, "", line)
-      for (i = depth + 1; i <= depth + up; i++) wanted[i] = condition($0) && !gated
-      depth += up
-      gated = ($0 ~ /^ *#\[cfg\(feature/) && !enabled($0)
-      if (depth == 0 && up == 0) exit
-    }
-    function enabled(text) {
-      sub(/.*feature = "/, "", text); sub(/".*/, "", text)
-      return index(features, "," text ",") > 0
-    }
-    function condition(text) {
-      if (text ~ /if !target\.contains\("msvc"\)/) return 1
-      if (text ~ /target\.contains\("linux"\)/) return 1
-      return text ~ /if cfg!\(feature = "[^"]*"\) {/ && enabled(text)
-    }' "$sys/build.rs"
+# Fails unless the crate's build script and features are those that `standard` and `defines` were copied from.
+check_reviewed() {
+  local checksum features
+  checksum=$(sha256sum <"$sys/build.rs" | cut -d' ' -f1)
+  features=$(cargo tree --offline --workspace -i librocksdb-sys --depth 0 -f '{f}' 2>/dev/null | head -n 1)
+  if [ "$checksum" != "$reviewed_checksum" ]; then
+    die "$sys/build.rs has changed. Compare its function build_rocksdb with standard, defines and machine_flags in this script," \
+      "then set reviewed_checksum=$checksum"
+  fi
+  if [ "$features" != "$reviewed_features" ]; then
+    die "the features of librocksdb-sys have changed. Add the defines that $sys/build.rs sets for them to this script," \
+      "then set reviewed_features=$features"
+  fi
 }
 
 # Compiles the headers that many sources read into $1.gch, which the compiler takes instead: reading them takes a quarter of its time
@@ -232,11 +223,10 @@ fi
 for header in "$zstd/zstd/lib/zstd.h" "$lz4/liblz4/lib/lz4.h"; do [ -f "$header" ] || die "no $header"; done
 case $host in *-linux-*) ;; *) die "only Linux is supported here, not $host: use plain cargo build" ;; esac
 
-features=$(cargo tree --offline --workspace -i librocksdb-sys --depth 0 -f '{f}' 2>/dev/null | head -n 1)
-standard=$(sed -n '/^fn cxx_standard/,/^}/s/.*"\(-std=c++[0-9a-z]*\)".*/\1/p' "$sys/build.rs")
+check_reviewed
 version=$(basename "$sys" | sed 's/^librocksdb-sys-//')
-flags="${standard:?not found in build.rs} -O2 -fPIC -ffunction-sections -fdata-sections -w -include cstdint \
-$(defines "$features")$(machine_flags)${CXXFLAGS:-}"
+flags="$standard -O2 -fPIC -ffunction-sections -fdata-sections -w -include cstdint \
+${defines[*]} $(machine_flags)${CXXFLAGS:-}"
 includes="-I$sys/rocksdb/include -I$sys/rocksdb -I$sys -I$zstd/zstd/lib -I$lz4/liblz4/lib"
 key=$(printf '%s\n' "$flags" "$includes" "$chunk_files" "$("$cxx" --version | head -n 1)" | cksum | cut -d' ' -f1)
 library=$cache/rocksdb/$version-$key
